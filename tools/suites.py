@@ -64,7 +64,7 @@ MAIN_SUITES = (TEST, INTEGRATION, EXTENDED, RECOVERY)
 """They need neither root nor hours. pytest without `--suite` runs their tests."""
 SLOW = "pytest.mark.slow"
 EVERY_RELEASE = "formats"
-"""The folder whose tests always run on every release of etcd."""
+"""The folder whose tests run on the older releases of etcd in `make test-extended`, instead of only in `make soak`."""
 
 
 def suites_of(folder: str, markers: Set[str]) -> tuple[Suite, ...]:
@@ -72,7 +72,7 @@ def suites_of(folder: str, markers: Set[str]) -> tuple[Suite, ...]:
     suite = BY_FOLDER[folder]
     if suite in MAIN_SUITES and ("soak" in markers or ("older_etcd" in markers and folder != EVERY_RELEASE)):
         return (SOAK,)
-    if suite in (TEST, INTEGRATION) and "extended" in markers:
+    if suite in (TEST, INTEGRATION) and markers & {"extended", "older_etcd"}:
         return (EXTENDED,)
     if suite is TEST and "slow" in markers:
         return (INTEGRATION,)
@@ -90,7 +90,7 @@ def folders_to_search(suite: Suite) -> set[str]:
 def may_have_tests(suite: Suite, folder: str, source: str) -> bool:
     """Whether a file with this source can have a test of `suite`. Each worker would need seconds to import the others."""
     if suite is EXTENDED:
-        return "pytest.mark.extended" in source
+        return folder == EVERY_RELEASE or "pytest.mark.extended" in source
     if suite is not INTEGRATION or folder in INTEGRATION.folders:
         return True
     return SLOW in source if folder in TEST.folders else "integration" in source

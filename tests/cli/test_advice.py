@@ -58,6 +58,7 @@ def test_before_the_first_backup_status_says_so_and_its_command_makes_one(host: 
     assert json.loads(host.says("status", "-o", "json", "-q"))[0]["last_point"]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_share_that_is_not_mounted_is_to_be_mounted_and_gets_no_new_repository(host: Host) -> None:
     alerts: list[object] = []
@@ -136,6 +137,7 @@ def test_the_check_of_all_tests_finds_a_bad_suggestion(text: str, typed: str, fa
     assert fault in found
 
 
+@pytest.mark.extended(after=3)
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("variables", "start"),

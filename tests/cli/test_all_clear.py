@@ -187,6 +187,7 @@ def test_a_healthy_world_is_all_clear(world: World) -> None:
     assert any(entry["kind"] == "deletion" for entry in world.run("report")[1][0]["entries"])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("place", [REPOSITORY, PLAIN])
 @pytest.mark.parametrize("spoil", BROKEN_PROMISE, ids=lambda spoil: spoil.__name__)
 def test_every_command_names_the_place_that_is_spoilt(world: World, spoil: Spoil, place: str) -> None:
@@ -196,6 +197,7 @@ def test_every_command_names_the_place_that_is_spoilt(world: World, spoil: Spoil
     assert world.outcomes()[BROKEN_PROMISE[spoil]] != "kept"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("spoil", [dated_in_the_future, uncompared])
 def test_a_spoilt_backup_is_named_with_and_without_a_configuration(
     world: World, spoil: Callable[[World], None]
@@ -208,6 +210,7 @@ def test_a_spoilt_backup_is_named_with_and_without_a_configuration(
         assert str(place) in subjects_of(*world.run("status", place))
 
 
+@pytest.mark.extended
 def test_a_refused_deletion_is_not_counted_until_it_has_worked(world: World) -> None:
     def deleted() -> int:
         entries = world.run("report")[1][0]["entries"]
@@ -222,6 +225,7 @@ def test_a_refused_deletion_is_not_counted_until_it_has_worked(world: World) -> 
     assert world.troubles()["status"] == set()
 
 
+@pytest.mark.extended
 def test_a_missed_copy_stays_missed_for_an_auditor_and_after_its_removal(world: World) -> None:
     absent(world, REPOSITORY)
     world.edit('"near", "far", "files"', '"near", "files"')
@@ -232,12 +236,14 @@ def test_a_missed_copy_stays_missed_for_an_auditor_and_after_its_removal(world: 
     assert world.outcomes(world.root / "near")["copies"] == "missed"
 
 
+@pytest.mark.extended
 def test_one_repository_shows_that_another_one_is_absent(world: World) -> None:
     absent(world, REPOSITORY)
     (world.root / "backstay.toml").unlink()
     assert subjects_of(*world.run("status", world.root / "near")) == {REPOSITORY}
 
 
+@pytest.mark.extended
 def test_a_closed_period_has_only_what_happened_in_it(world: World) -> None:
     world.nights(3)
     world.shift += timedelta(days=5)
@@ -250,6 +256,7 @@ def test_a_closed_period_has_only_what_happened_in_it(world: World) -> None:
     assert max(entry["time"] for entry in closed["entries"]) <= closed["until"]
 
 
+@pytest.mark.extended
 def test_a_renamed_cluster_is_not_late_under_its_old_name(world: World) -> None:
     world.nights(2)
     world.edit("[clusters.etcd]", "[clusters.prod]")
@@ -261,6 +268,7 @@ def test_a_renamed_cluster_is_not_late_under_its_old_name(world: World) -> None:
     assert old["entries"] and not any(event["kind"] == "gap" for event in old["events"])
 
 
+@pytest.mark.extended
 def test_a_new_name_does_not_hide_a_loss(world: World) -> None:
     world.nights(2)
     world.edit("[clusters.etcd]", "[clusters.prod]")
@@ -271,6 +279,7 @@ def test_a_new_name_does_not_hide_a_loss(world: World) -> None:
     assert len(world.run("hold", "list", "near")[1]) == 1
 
 
+@pytest.mark.extended
 def test_two_names_for_one_etcd_do_not_retire_each_other_for_ever(world: World) -> None:
     names = ("[clusters.etcd]", "[clusters.prod]")
     for _ in range(2):
@@ -283,6 +292,7 @@ def test_two_names_for_one_etcd_do_not_retire_each_other_for_ever(world: World) 
     assert len(ends) == 1
 
 
+@pytest.mark.extended
 def test_a_person_retires_a_cluster_until_it_gets_a_new_backup(world: World) -> None:
     world.nights(2)
     configuration = (world.root / "backstay.toml").rename(world.root / "away")

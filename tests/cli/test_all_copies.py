@@ -154,6 +154,7 @@ def test_a_held_backup_reaches_every_copy_outlives_the_rules_and_expires_after_i
     assert not site.hosts.alerts
 
 
+@pytest.mark.extended
 def test_a_loss_after_a_held_backup_is_reported_in_every_copy_and_stops_its_deletion(site: Site) -> None:
     held = site.json("backup --hold --reason upgrade")["id"]
     site.etcd.stop()
@@ -231,6 +232,7 @@ def test_the_list_keeps_the_json_of_the_first_repository_and_counts_every_byte(s
         assert copy["total_bytes"] == sum(file.stat().st_size for file in files)
 
 
+@pytest.mark.extended
 def test_a_deleted_backup_leaves_every_copy_after_a_day_and_all_others_restore(site: Site) -> None:
     site.keep_daily(30)
     site.nights()
@@ -260,6 +262,7 @@ def test_a_deleted_backup_leaves_every_copy_after_a_day_and_all_others_restore(s
     assert not site.hosts.alerts
 
 
+@pytest.mark.extended
 def test_the_files_of_a_full_backup_stay_for_those_that_build_on_it_until_the_day_that_was_named(site: Site) -> None:
     leaked = site.leak()
     site.paste(site.type(f"delete {leaked} --yes", 9), "backup")
@@ -282,6 +285,7 @@ def test_the_files_of_a_full_backup_stay_for_those_that_build_on_it_until_the_da
     assert not site.with_secret()
 
 
+@pytest.mark.extended
 def test_the_archive_has_the_value_of_a_deleted_backup_until_the_day_that_was_named(site: Site) -> None:
     """Each run starts a little earlier than the last. So it just misses each whole day that a rule waits for."""
     site.delays = iter(range(600, 0, -30))
@@ -301,6 +305,7 @@ def test_the_archive_has_the_value_of_a_deleted_backup_until_the_day_that_was_na
     assert not site.with_secret()
 
 
+@pytest.mark.extended
 def test_the_printed_commands_free_the_shared_files_too(site: Site) -> None:
     site.keep_daily(30)
     leaked = site.leak()
@@ -314,6 +319,7 @@ def test_the_printed_commands_free_the_shared_files_too(site: Site) -> None:
     assert not site.hosts.alerts
 
 
+@pytest.mark.extended
 def test_a_deletion_is_completed_in_a_copy_that_was_away_until_after_the_sweep(site: Site) -> None:
     site.keep_daily(30)
     leaked = site.leak()
@@ -329,6 +335,7 @@ def test_a_deletion_is_completed_in_a_copy_that_was_away_until_after_the_sweep(s
     assert dict(before.items() - site.hashes().items()).keys() == set(copies.values())
 
 
+@pytest.mark.extended
 def test_a_thief_with_the_keys_of_a_host_deletes_nothing_and_is_reported(site: Site) -> None:
     site.keep_daily(30)
     leaked = site.leak()
@@ -358,6 +365,7 @@ def test_an_agent_cannot_instruct_the_maintainer_on_its_host(site: Site) -> None
     assert site.with_secret() == {"far", "files"}
 
 
+@pytest.mark.extended
 def test_another_host_is_quiet_after_the_printed_confirmation(site: Site) -> None:
     site.keep_daily(30)
     for place in PLACES[:2]:
@@ -374,6 +382,7 @@ def test_another_host_is_quiet_after_the_printed_confirmation(site: Site) -> Non
     assert not site.with_secret()
 
 
+@pytest.mark.extended
 def test_a_lock_or_a_damaged_successor_in_one_copy_stops_the_deletion_in_all(site: Site) -> None:
     first, second = site.nights(), site.nights()
     base = site.json("list far")[-1]["runs"][0]["name"]
@@ -401,6 +410,7 @@ def test_a_backup_stays_if_its_successor_is_found_damaged_during_the_day_of_grac
     assert not site.json("retention sweep near")["points"]
 
 
+@pytest.mark.extended
 def test_an_unclear_word_or_a_missing_answer_deletes_nothing(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     first = site.nights()
     site.type("backup")
@@ -416,6 +426,7 @@ def test_an_unclear_word_or_a_missing_answer_deletes_nothing(site: Site, monkeyp
     assert "Nothing is marked" in site.type("list --expired")
 
 
+@pytest.mark.extended
 def test_a_script_that_leaves_no_backup_to_the_timer_does_not_end_retention(site: Site) -> None:
     site.nights()
     for _ in range(9):
@@ -424,6 +435,7 @@ def test_a_script_that_leaves_no_backup_to_the_timer_does_not_end_retention(site
     assert len(site.json("list")) <= 6
 
 
+@pytest.mark.extended
 def test_a_short_id_names_a_backup_and_a_hold_names_the_copy_that_is_marked(site: Site) -> None:
     first = site.nights()
     site.nights(2)

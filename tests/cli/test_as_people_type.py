@@ -220,6 +220,7 @@ def test_every_variable_of_backstay_is_known() -> None:
     assert not [name for name in used - of_tests_and_alerts if list(remarks({f"BACKSTAY_{name}": "x"}, errors.USAGE))]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_passphrase_that_is_missing_is_named_and_docker_may_keep_its_quotes(user: UserSession) -> None:
     given = {"BACKSTAY_PASSPHRASE": "correct horse battery"}

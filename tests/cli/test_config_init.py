@@ -205,6 +205,7 @@ def test_a_repository_is_added_to_a_list_in_any_layout(key: str, value: str, new
     assert document["repositories"] == {"b": {"location": "/b"}}
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_status_begins_with_its_verdict_and_fits_one_screen(host: Host) -> None:
     def first_line(status: int) -> str:

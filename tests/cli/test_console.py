@@ -35,6 +35,7 @@ def finished_page(opener: urllib.request.OpenerDirector, url: str) -> str:
             return str(page)
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_it_prints_a_link_serves_a_file_and_ends_quietly(tmp_path: Path) -> None:
     cluster = Cluster()
@@ -58,6 +59,7 @@ def test_it_prints_a_link_serves_a_file_and_ends_quietly(tmp_path: Path) -> None
         assert process.stderr.read() == b""
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("is_option", [True, False])
 def test_a_key_opens_backups_and_downloads_and_appears_on_no_page(cli: RepositoryCli, is_option: bool) -> None:

@@ -31,6 +31,7 @@ def told(capsys: pytest.CaptureFixture[str], *words: str) -> Any:
     return json.loads(capsys.readouterr().out)
 
 
+@pytest.mark.extended
 def test_a_cluster_out_of_space_takes_writes_again_and_none_is_touched_while_one_is_missing(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -55,6 +55,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Capture
     return found
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_it_makes_the_first_backup_and_starts_the_timer_and_a_changed_unit_is_not_replaced(host: Host) -> None:
     made = host.run("deploy", "systemd", "--start")
@@ -82,6 +83,7 @@ def test_it_makes_the_first_backup_and_starts_the_timer_and_a_changed_unit_is_no
     assert (host.units / "backstay-etcd.timer").read_text() == "mine"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_first_backup_that_fails_shows_its_cause_and_the_timer_tries_again(host: Host) -> None:
     for place in ("near", "far"):
@@ -92,6 +94,7 @@ def test_a_first_backup_that_fails_shows_its_cause_and_the_timer_tries_again(hos
     assert host.systemd.calls[-1] == "enable backstay-etcd.timer"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_first_backup_that_misses_one_repository_is_a_warning(host: Host) -> None:
     (host.root / "far").rename(host.root / "far-elsewhere")
@@ -195,6 +198,7 @@ def test_a_removal_stops_the_timers_and_keeps_edited_units_and_those_of_others(
     host.run("deploy", "systemd", "--start")
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("result", "status", "is_told"), [("exit-code", 226, True), ("exit-code", 8, False), ("success", 0, False)]
@@ -217,6 +221,7 @@ def test_the_alert_unit_reports_only_what_the_run_could_not(
     assert (host.root / "told").exists() is is_told
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_deploying_again_keeps_the_metrics_until_they_are_ended(host: Host) -> None:
     unit = host.units / "backstay-etcd.service"
@@ -228,6 +233,7 @@ def test_deploying_again_keeps_the_metrics_until_they_are_ended(host: Host) -> N
     assert "--metrics-file" not in unit.read_text()
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_metrics_are_a_setting_of_the_configuration(host: Host) -> None:
     file, metrics = host.root / "backstay.toml", host.root / "metrics"

@@ -108,6 +108,7 @@ def test_the_log_names_a_full_disk(host: Host, monkeypatch: pytest.MonkeyPatch) 
     assert re.search(f"etcd could not be read: .*{host.directory}.*No space left on device", host.log.read_text())
 
 
+@pytest.mark.extended
 def test_no_secret_and_no_value_reaches_the_log(host: Host, etcd: Etcd) -> None:
     shown: list[str] = []
 

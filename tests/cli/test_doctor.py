@@ -144,6 +144,7 @@ def test_the_probe_removes_what_it_wrote(host: Path, capsys: pytest.CaptureFixtu
     assert fingerprint(host) == before
 
 
+@pytest.mark.extended
 def test_fix_sets_modes_after_it_was_agreed_to(host: Path, capsys: pytest.CaptureFixture[str]) -> None:
     data = host / "var/lib/etcd"
     data.chmod(0o777)
@@ -228,6 +229,7 @@ def test_large_values_of_a_snapshot_are_named(tmp_path: Path, capsys: pytest.Cap
     assert (finding["code"], finding["subject"]) == ("key-large", "/registry/configmaps/default/big")
 
 
+@pytest.mark.extended
 def test_the_places_that_the_configuration_has_for_this_etcd_are_known(
     host: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

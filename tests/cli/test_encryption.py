@@ -45,6 +45,7 @@ def test_a_key_file_is_for_its_owner_and_keeps_older_keys(tmp_path: Path, capsys
     assert key not in capsys.readouterr().out
 
 
+@pytest.mark.extended
 def test_a_store_is_encrypted_and_changes_its_key_while_clients_work(tmp_path: Path) -> None:
     data, file = tmp_path / "data", tmp_path / "keys"
     new_key(file)
@@ -110,6 +111,7 @@ def test_status_and_kit_name_the_keys_that_a_backup_needs(tmp_path: Path, capsys
     assert "store-630dcd29" not in cli.out
 
 
+@pytest.mark.extended
 def test_a_stopped_kms_plugin_disturbs_no_running_store(tmp_path: Path) -> None:
     socket, file, data = tmp_path / "kms.sock", tmp_path / "encryption.yaml", tmp_path / "data"
     with ExitStack() as stack:

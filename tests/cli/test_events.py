@@ -83,6 +83,7 @@ def host(
         yield host
 
 
+@pytest.mark.extended
 def test_a_deletion_is_told_once_and_ends_when_everything_is_back(host: Host) -> None:
     assert host.night(delete=SHOP) == 3
     assert host.out.count("namespace webshop (20 objects) was deleted") == 1
@@ -114,6 +115,7 @@ def test_a_deletion_is_told_once_and_ends_when_everything_is_back(host: Host) ->
     assert not list(host.state.rglob("deletion-*"))
 
 
+@pytest.mark.extended
 def test_the_warning_ends_at_nine_of_ten_keys_and_the_hold_stays(host: Host) -> None:
     host.night(delete=SHOP)
     assert host.night(put=[*SHOP[:17], *(f"{key}-new" for key in SHOP[1:])]) == 3
@@ -124,6 +126,7 @@ def test_the_warning_ends_at_nine_of_ten_keys_and_the_hold_stays(host: Host) -> 
     assert [hold["until"] for hold in host.holds()] == [None, None] and host.held_files()
 
 
+@pytest.mark.extended
 def test_one_command_accepts_one_event_everywhere_and_leaves_the_holds_of_people(host: Host) -> None:
     host.json("hold", "add", "near", "--reason", "audit")
     host.night(delete=SHOP)
@@ -139,6 +142,7 @@ def test_one_command_accepts_one_event_everywhere_and_leaves_the_holds_of_people
     assert [hold["reason"] for hold in host.holds()] == ["audit"] and not host.held_files()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("deleted", "status"), [(SHOP[:3], 0), (SHOP, 3)])
 def test_a_replaced_node_is_a_warning_only_with_a_sign_of_loss(host: Host, deleted: list[str], status: int) -> None:
     host.night()
@@ -151,6 +155,7 @@ def test_a_replaced_node_is_a_warning_only_with_a_sign_of_loss(host: Host, delet
     assert not status or (host.accept(), host.run("status")) == (0, 0)
 
 
+@pytest.mark.extended
 def test_the_first_page_shows_how_things_are_and_its_chart_needs_no_key(host: Host) -> None:
     def tones() -> list[str]:
         Path("page.html").unlink(missing_ok=True)
@@ -167,6 +172,7 @@ def test_the_first_page_shows_how_things_are_and_its_chart_needs_no_key(host: Ho
     assert tones() == ["bad", "bad", "good"]
 
 
+@pytest.mark.extended
 def test_the_hold_stays_while_roles_of_the_accident_are_missing(host: Host) -> None:
     own = ["/registry/clusterroles/webshop", "/registry/clusterrolebindings/webshop"]
     host.night(put=own)
@@ -175,6 +181,7 @@ def test_the_hold_stays_while_roles_of_the_accident_are_missing(host: Host) -> N
     assert [hold["until"] for hold in host.holds()] == [None, None]
 
 
+@pytest.mark.extended
 def test_the_hold_stays_for_the_rest_of_a_deletion_that_a_backup_has_interrupted(host: Host) -> None:
     host.night(delete=SHOP[1:16])
     host.night(delete=SHOP)
@@ -182,6 +189,7 @@ def test_the_hold_stays_for_the_rest_of_a_deletion_that_a_backup_has_interrupted
     assert [hold["until"] for hold in host.holds()] == [None, None]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("place", ["near", "far", "files"])
 @pytest.mark.parametrize("is_other_host", [False, True])
 def test_a_place_that_was_away_does_not_raise_an_accepted_loss_again(
@@ -199,6 +207,7 @@ def test_a_place_that_was_away_does_not_raise_an_accepted_loss_again(
     assert not any("deleted" in alert for alert in host.told())
 
 
+@pytest.mark.extended
 def test_an_acceptance_reaches_a_hold_in_a_place_that_did_not_answer(host: Host) -> None:
     host.night(delete=SHOP)
     away = Path("far").rename("away")
@@ -207,6 +216,7 @@ def test_an_acceptance_reaches_a_hold_in_a_place_that_did_not_answer(host: Host)
     assert (host.night(), host.run("status"), host.holds()) == (0, 0, [])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("accepted", [1, 2])
 def test_a_place_that_missed_two_losses_keeps_its_hold_until_both_are_accepted(host: Host, accepted: int) -> None:
     away = Path("far").rename("away")
@@ -218,12 +228,14 @@ def test_a_place_that_missed_two_losses_keeps_its_hold_until_both_are_accepted(h
     assert bool(host.json("hold", "list", "far")) == (accepted == 1)
 
 
+@pytest.mark.extended
 def test_an_accepted_loss_does_not_excuse_the_next_one(host: Host) -> None:
     host.night(delete=SHOP)
     host.accept()
     assert (host.night(delete=PAY), len(host.holds()), len(host.held_files())) == (3, 2, 1)
 
 
+@pytest.mark.extended
 def test_a_hold_that_is_removed_by_its_id_stays_in_the_other_places(host: Host) -> None:
     host.night(delete=SHOP)
     (hold,) = host.json("hold", "list", "near")
@@ -231,6 +243,7 @@ def test_a_hold_that_is_removed_by_its_id_stays_in_the_other_places(host: Host) 
     assert (host.night(), len(host.holds()), len(host.held_files())) == (3, 1, 1)
 
 
+@pytest.mark.extended
 def test_pods_and_jobs_without_a_controller_keep_the_hold_but_not_the_warning(host: Host) -> None:
     bare = ["/registry/pods/webshop/debug", *(f"/registry/jobs/webshop/{number}" for number in range(9))]
     managed, elsewhere = "/registry/pods/webshop/web-x7k2p", "/registry/jobs/ci/build"
@@ -254,6 +267,7 @@ def test_a_run_removes_the_history_that_a_restore_has_secured_a_week_ago(host: H
     assert [file.name for file in directory.iterdir()] == ["etcd-new.db.age"]
 
 
+@pytest.mark.extended
 def test_a_run_on_a_terminal_breaks_no_command(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("backstay.cli.output.line_wrap.width", lambda: 40)
     host.night(delete=SHOP)

@@ -18,6 +18,7 @@ from tests.support.commands.repository_cli import forget_daily_keys
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.extended
 def test_a_first_restore_names_each_mistake_and_the_command_after_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -103,6 +103,7 @@ def is_shadowed(words: list[str], command: click.Command) -> bool:
     )
 
 
+@pytest.mark.extended(after=36)
 @pytest.mark.slow
 @pytest.mark.parametrize("path", COMMANDS)
 def test_options_have_the_same_values_shuffled_joined_and_respelled(

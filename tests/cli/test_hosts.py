@@ -26,6 +26,7 @@ def greeting(version: str = backstay.__version__, time: int = 0) -> str:
     return f"echo; echo '{json.dumps({'backstay': version, 'time': time})}'; cat >/dev/null"
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_name_with_shell_characters_or_a_dash_stays_a_name(laptop: Laptop, tmp_path: Path) -> None:
     names = ["-oProxyCommand=touch made", "a;touch made $(touch made)"]
@@ -52,6 +53,7 @@ def test_clocks_that_are_far_apart_are_refused(laptop: Laptop) -> None:
     assert "the clock of cp2 is" in laptop.error("recover")["what"]
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.slow
 @pytest.mark.parametrize("words", [("recover", "--stand-by"), ("doctor", "--undo")])
 def test_an_option_for_one_host_is_refused(laptop: Laptop, words: tuple[str, str]) -> None:

@@ -73,6 +73,7 @@ def test_reading_a_file_or_a_repository_does_not_wait_for_the_network(tmp_path: 
     assert not of(network, modules)
 
 
+@pytest.mark.extended
 def test_the_main_commands_load_only_their_own_packages(tmp_path: Path) -> None:
     file, repository, identity = (str(tmp_path / name) for name in ("backup.db", "repository", "identity"))
     state = ("--state-dir", str(tmp_path / "state"))

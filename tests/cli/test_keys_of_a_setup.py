@@ -47,6 +47,7 @@ def test_any_one_kit_serves_all_copies_and_names_the_command_that_recovers_from_
             copies.hosts.must("admit", name, "--root-key", kit, host=f"{kit.stem}-{name}")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_at_hand", [True, False])
 def test_the_kit_serves_a_copy_that_is_added_later(copies: TwoCopies, is_at_hand: bool) -> None:
     kit = ("--root-key", copies.kit) if is_at_hand else ()
@@ -62,6 +63,7 @@ def test_the_kit_serves_a_copy_that_is_added_later(copies: TwoCopies, is_at_hand
     assert copies.hosts.type("admit", "usb", "--root-key", written, host="cp3").status == 7
 
 
+@pytest.mark.extended
 def test_one_command_gives_access_to_all_copies_and_one_takes_it_away(copies: TwoCopies) -> None:
     key, public = auditor(copies)
     copies.hosts.must("recipient", "add", "audit", public, "--root-key", copies.kit)
@@ -90,6 +92,7 @@ def test_a_copy_that_is_away_is_named_and_the_same_command_makes_up_for_it(copie
         assert labels(copies, "far") == after == labels(copies, "near")
 
 
+@pytest.mark.extended
 def test_a_host_is_admitted_and_revoked_in_all_copies_from_the_same_backup_on(copies: TwoCopies) -> None:
     copies.hosts.must("admit", "--root-key", copies.kit, "--writer", "cp2", host="cp2")
     copies.hosts.must("backup", "far")  # the copies now number their backups differently
@@ -104,6 +107,7 @@ def test_a_host_is_admitted_and_revoked_in_all_copies_from_the_same_backup_on(co
     assert copies.hosts.type("backup", host="cp2").status == 7
 
 
+@pytest.mark.extended
 def test_a_rebuilt_host_has_one_name_in_all_copies_so_that_revoking_its_predecessor_spares_it(
     copies: TwoCopies,
 ) -> None:
@@ -116,6 +120,7 @@ def test_a_rebuilt_host_has_one_name_in_all_copies_so_that_revoking_its_predeces
         assert "near, far and usb" in copies.hosts.must("backup", host=host)
 
 
+@pytest.mark.extended
 def test_copies_with_a_kit_each_as_0_9_0_made_them_need_only_one_of_the_files(copies: TwoCopies) -> None:
     other = copies.safe / "recovery-old.txt"
     copies.hosts.must("init", copies.root / "old", "-i", copies.key, "--recovery-kit", other)

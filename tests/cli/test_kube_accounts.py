@@ -53,6 +53,7 @@ def follow(said: str, tmp_path: Path) -> int:
     return run([*words, "--wait", "0s", "-y"], {"BACKSTAY_STATE_DIR": str(tmp_path / "state")})
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize(("words", "status"), [((), 0), (("all",), 0), (("jobs",), 3)])
 def test_a_finished_job_is_named_with_the_command_that_restores_it(
     words: tuple[str, ...], status: int, server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path, capsys: Capture
@@ -101,6 +102,7 @@ def test_a_label_brings_the_claims_of_all_former_replicas_and_the_pull_secret_an
     assert [lack["name"] for lack in report["lacks"]] == ["nowhere", "read"]
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("moves", [False, True])
 @pytest.mark.parametrize("selection", ["-n shop", "deployment/db -n shop", "-l release=orders", "sa/api -n shop"])
 def test_the_advice_brings_back_every_binding_of_an_account_and_no_other(
@@ -217,6 +219,7 @@ def test_a_volume_comes_into_another_cluster_retained_and_after_a_question_about
     assert (server.find("pvc", "data", "shop") or {})["spec"]["volumeName"] == "disk"
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize(
     ("stored", "is_present", "named"),
     [
@@ -306,6 +309,7 @@ def test_an_etcd_that_does_not_answer_is_reported_with_doctor(
     assert capsys.readouterr().err.count("backstay doctor") == 1
 
 
+@pytest.mark.extended
 def test_search_finds_the_names_of_lists_maps_and_defaults(tmp_path: Path, capsys: Capture) -> None:
     definition = json.loads(json.dumps(SNAPSHOT_DEFINITIONS[0]))
     spec = {"type": "object", "properties": {"byDefault": {"type": "string", "default": "x"}}}

@@ -27,6 +27,7 @@ def test_the_change_of_an_operator_to_a_named_object_is_undone(day: Day) -> None
     assert day.server.find("secret", "certs", "shop")["data"] == certs["data"]
 
 
+@pytest.mark.extended
 def test_a_script_gets_both_commands_if_a_person_and_then_a_controller_changed_the_object(day: Day) -> None:
     put_all(day.etcd, written_by("kubectl", SETTINGS, data={"v": "person"}))
     put_all(day.etcd, written_by("shop-operator", SETTINGS, data={"v": "operator"}))

@@ -46,6 +46,7 @@ def said_by(capsys: Capture) -> str:
     return " ".join("".join(capsys.readouterr()).split())
 
 
+@pytest.mark.extended(after=3)
 @pytest.mark.parametrize("marks", [{}, PROVISIONED])
 @pytest.mark.parametrize("policy", ["Delete", "Recycle"])
 @pytest.mark.parametrize("how", ["pv/disk", "persistentvolumes"])
@@ -86,6 +87,7 @@ def test_an_overwrite_leaves_the_policy_retain_of_a_snapshot_content(
     assert (server.find("volumesnapshotcontents", "content") or {})["spec"]["deletionPolicy"] == "Retain"
 
 
+@pytest.mark.extended(after=5)
 @pytest.mark.parametrize("words", SELECTIONS)
 @pytest.mark.parametrize("moves", [False, True])
 @pytest.mark.parametrize("name", ["disk", "spare"])
@@ -198,6 +200,7 @@ def test_data_whose_volume_still_exists_is_not_called_deleted(
     assert "shop/data: UNKNOWN" in said and "persistentVolumeReclaimPolicy to Retain in the volume disk" in said
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_in_backup", [False, True])
 @pytest.mark.parametrize(
     ("selector", "labels"),

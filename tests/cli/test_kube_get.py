@@ -44,6 +44,7 @@ def name_of(item: dict[str, Any]) -> tuple[str, str, str, str]:
     return item["kind"], metadata.get("namespace", ""), metadata["name"], metadata["resourceVersion"]
 
 
+@pytest.mark.extended(after=9)
 @pytest.mark.slow
 @pytest.mark.parametrize("name", kubernetes_cases.NAMES)
 def test_get_as_json_is_what_the_api_server_returned_for_every_object(

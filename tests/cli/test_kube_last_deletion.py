@@ -162,6 +162,7 @@ def keyless(tmp_path: Path, etcd: EtcdProcess, capsys: pytest.CaptureFixture[str
     return History(tmp_path, etcd, capsys, is_encrypted=True)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kept_in", ["archive and backup", "backup", "nothing", "history", "archive"])
 def test_a_deleted_namespace_comes_back_whole_and_a_second_run_takes_the_same_state(
     kept_in: str, history: History
@@ -201,6 +202,7 @@ def test_the_last_accident_among_the_chosen_objects_counts_and_at_changes_nothin
     assert history.restore("configmap", "old", "c") == {"old", "c"}
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("kept_in", ["nothing", "backup", "history", "archive"])
 def test_an_overwritten_object_gets_its_state_before_the_last_edit_by_a_person(kept_in: str, history: History) -> None:
     history.edit("shop/a", "ancient")
@@ -265,6 +267,7 @@ def test_an_edit_is_not_undone_together_with_a_later_deletion_without_a_question
     assert history.restore("-n", "shop", "cm/a", "--overwrite", "cm/a") == {"a"}
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("kept_in", ["backup", "history", "archive"])
 @pytest.mark.parametrize("second", ["good", "bad"])
 def test_an_object_that_was_deleted_twice_needs_a_question_if_the_versions_differ(
@@ -371,6 +374,7 @@ def test_a_quiet_namespace_is_searched_without_opening_each_backup(history: Hist
     assert opened.call_count == 5
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("kept_in", ["nothing", "archive", "history", "archive and history"])
 def test_an_accident_that_the_newest_backup_shows_from_its_beginning_needs_no_key(
     kept_in: str, keyless: History
@@ -428,6 +432,7 @@ def test_a_wrong_namespace_is_pointed_out_before_somebody_fetches_the_key(
     assert "did you mean `-n shop`?" in keyless.said
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("compacts", [False, True])
 @pytest.mark.parametrize(("empties_etcd", "lost"), [(True, {"shop", "a", "b"}), (False, {"old"})])
 def test_a_backup_that_nobody_has_compared_is_not_taken_for_a_continuation(

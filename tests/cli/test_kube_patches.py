@@ -174,6 +174,7 @@ def test_an_export_takes_a_patch_for_fields_that_only_the_backup_has(
         assert ("clusterIP: None" in capsys.readouterr().out) is (operation == "replace")
 
 
+@pytest.mark.extended
 def test_the_plan_of_an_export_fits_the_terminal(tmp_path: Path) -> None:
     patch = patch_file(tmp_path, ("ConfigMap", {"data": {"a": "a long value " * 7}}))
     with terminal_here() as terminal:

@@ -51,6 +51,7 @@ def past(tmp_path_factory: pytest.TempPathFactory) -> SampleRepository:
         return past_cluster(tmp_path_factory.mktemp("past"), backups=6)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "line",
     [

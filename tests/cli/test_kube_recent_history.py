@@ -31,6 +31,7 @@ from tests.support.kubernetes.working_day import day as day
 pytestmark = pytest.mark.slow
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("source", ["near", "files"])
 def test_todays_work_comes_back_although_etcd_compacts_during_the_question(
     source: str, day: Day, monkeypatch: pytest.MonkeyPatch
@@ -44,6 +45,7 @@ def test_todays_work_comes_back_although_etcd_compacts_during_the_question(
         assert day.restore()["at"] == report["at"]
 
 
+@pytest.mark.extended
 def test_a_host_that_cannot_write_keeps_the_history_and_says_how_to_save_it(
     day: Day, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -68,6 +70,7 @@ def test_a_rebuilt_cluster_does_not_become_the_latest_backup(day: Day) -> None:
     assert not day.extra_backups
 
 
+@pytest.mark.extended
 def test_later_extra_backups_raise_no_question_and_hide_nothing(day: Day) -> None:
     day.delete(SETTINGS)
     day.restore("near -n pay")  # in the middle of the accident
@@ -78,6 +81,7 @@ def test_later_extra_backups_raise_no_question_and_hide_nothing(day: Day) -> Non
     assert day.restore()["gap"] is None and day.has_todays_work
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("source", ["near", "files"])
 @pytest.mark.parametrize("accident", ["edit", "new object", "deletion and edit"])
 def test_a_permission_does_not_change_the_state(day: Day, source: str, accident: str) -> None:
@@ -92,6 +96,7 @@ def test_a_permission_does_not_change_the_state(day: Day, source: str, accident:
     assert day.has_todays_work
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("source", ["near", "files"])
 @pytest.mark.parametrize("is_created_again", [False, True])
 def test_a_harmless_edit_does_not_hide_the_bad_one_before_it(day: Day, source: str, is_created_again: bool) -> None:
@@ -106,6 +111,7 @@ def test_a_harmless_edit_does_not_hide_the_bad_one_before_it(day: Day, source: s
     assert day.has_todays_work
 
 
+@pytest.mark.extended
 def test_the_history_of_an_edit_is_saved_and_older_versions_are_listed(day: Day) -> None:
     for value in ("draft", "today", "bad"):
         day.edit(v=value)
@@ -124,6 +130,7 @@ def test_a_named_object_that_was_changed_before_the_last_backup_shows_its_differ
     assert settings["fields"] == [{"path": "data.v", "before": "night", "after": "today"}]
 
 
+@pytest.mark.extended
 def test_the_history_is_secured_even_if_the_question_is_declined_and_a_backup_follows(
     day: Day, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -136,6 +143,7 @@ def test_the_history_is_secured_even_if_the_question_is_declined_and_a_backup_fo
     assert day.has_todays_work
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("line", ["kube lost --from near -n shop", "kube restore near -n shop --dry-run"])
 def test_a_command_that_changes_nothing_begins_with_the_way_to_secure_the_history(line: str, day: Day) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
@@ -147,12 +155,14 @@ def test_a_command_that_changes_nothing_begins_with_the_way_to_secure_the_histor
     assert day.has_todays_work
 
 
+@pytest.mark.extended
 def test_a_printed_state_that_only_etcd_has_is_secured_too(day: Day) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
     day.restore(f"near -n shop --at {day.run('kube lost --from near', 3)['at']}")
     assert day.has_todays_work and day.extra_backups
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("obstacle", ["compacted", "another cluster", "cannot be read"])
 def test_without_the_history_the_missing_time_is_named(obstacle: str, day: Day, tmp_path: Path) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
@@ -174,6 +184,7 @@ def test_a_named_state_is_restored_as_it_is(day: Day) -> None:
     assert not day.has_todays_work and not day.extra_backups
 
 
+@pytest.mark.extended
 def test_a_small_deletion_does_not_hide_an_earlier_one(day: Day) -> None:
     day.delete(LEDGER, PAY)
     day.compact()
@@ -192,6 +203,7 @@ def test_a_version_from_the_middle_of_the_accident_is_offered(day: Day) -> None:
     assert (day.server.find("configmap", "settings", "shop") or {})["data"] == {"v": "last"}
 
 
+@pytest.mark.extended
 def test_a_second_run_does_not_undo_the_first(day: Day) -> None:
     put_all(day.etcd, {**SETTINGS, "data": {"v": "bad"}}, made("ConfigMap", "unwanted"))
     for _ in range(2):
@@ -199,6 +211,7 @@ def test_a_second_run_does_not_undo_the_first(day: Day) -> None:
         assert day.has_todays_work and not day.server.find("configmap", "unwanted", "shop")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("source", ["near", "files/night.db"])
 def test_one_command_restores_the_rest_of_the_accident_in_every_scope(source: str, day: Day) -> None:
     day.delete(HIGH, LEDGER, SETTINGS, TODAY, SHOP, PAY, DNS)
@@ -210,6 +223,7 @@ def test_one_command_restores_the_rest_of_the_accident_in_every_scope(source: st
     assert day.server.find("configmap", "ledger", "pay") and day.server.find("priorityclass", "high")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_emptied_first", [False, True])
 def test_a_namespace_that_is_slowly_deleted_neither_joins_nor_hides_the_accident(
     day: Day, is_emptied_first: bool
@@ -228,6 +242,7 @@ def test_a_namespace_that_is_slowly_deleted_neither_joins_nor_hides_the_accident
     assert day.server.find("priorityclass", "high")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("has_its_beginning", [True, False])
 def test_a_namespace_that_is_slowly_deleted_hides_no_accident_from_a_restore_of_everything(
     day: Day, has_its_beginning: bool
@@ -281,6 +296,7 @@ def test_a_person_takes_the_whole_accident_or_the_selection_or_nothing(
     assert not day.server.find("priorityclass", "high"), "nothing in the selection refers to it"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("names_state", [False, True])
 def test_a_script_keeps_its_selection_and_gets_one_command_for_the_whole(day: Day, names_state: bool) -> None:
     lose_in_every_scope(day)
@@ -300,6 +316,7 @@ def test_a_person_is_asked_to_undo_an_edit_and_needs_no_second_command(day: Day)
     assert day.has_todays_work
 
 
+@pytest.mark.extended
 def test_after_a_finished_job_no_overwrite_of_later_work_is_advised(
     day: Day, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -312,6 +329,7 @@ def test_after_a_finished_job_no_overwrite_of_later_work_is_advised(
     assert day.settings == {"v": "upgraded"} and "Error" not in said and "--overwrite" not in said
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("is_named", [False, True])
 def test_a_claim_that_has_its_volume_is_not_said_to_lack_data(day: Day, is_named: bool) -> None:
     put_all(day.etcd, VOLUME, CLAIM)
@@ -385,6 +403,7 @@ def scratch_comes_and_goes(day: Day, namespace: str) -> Any:
     return scratch
 
 
+@pytest.mark.extended
 def test_a_later_scratch_object_does_not_cost_todays_work(day: Day) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
     scratch_comes_and_goes(day, "pay")
@@ -399,6 +418,7 @@ def test_lost_is_not_0_while_a_namespace_of_the_backup_is_gone(day: Day) -> None
     day.run("kube lost --from near", 3)
 
 
+@pytest.mark.extended
 def test_the_command_of_status_brings_back_what_status_names(day: Day) -> None:
     many = [made("ConfigMap", f"c{number}") for number in range(20)]
     put_all(day.etcd, *many)
@@ -411,6 +431,7 @@ def test_the_command_of_status_brings_back_what_status_names(day: Day) -> None:
     assert day.server.find("configmap", "c0", "shop")
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("source", ["near", "files"])
 def test_a_compaction_within_the_deletion_loses_nothing_that_etcd_has(day: Day, source: str) -> None:
     put_all(day.etcd, {**SHOP, "metadata": SHOP["metadata"] | {"deletionTimestamp": "2020-01-01T00:00:00Z"}})
@@ -463,6 +484,7 @@ def test_a_folder_asks_before_it_undoes_an_old_deletion_that_nobody_has_named(lo
     assert long_after.server.find("configmap", "settings", "shop")
 
 
+@pytest.mark.extended
 def test_a_typing_error_does_not_discard_the_secured_history(day: Day) -> None:
     day.delete(SETTINGS, TODAY, SHOP)
     day.restore("near -n shpo", 2, 3)
@@ -525,6 +547,7 @@ def test_the_history_that_0_7_0_has_secured_is_still_read(day: Day) -> None:
     assert day.restore()["gap"] is None and day.has_todays_work
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("secured_by", ["0.7.0", "an extra backup"])
 def test_a_history_that_etcd_has_abandoned_does_not_answer(day: Day, tmp_path: Path, secured_by: str) -> None:
     day.etcd.stop()
@@ -546,6 +569,7 @@ def test_a_history_that_etcd_has_abandoned_does_not_answer(day: Day, tmp_path: P
     assert day.settings == {"v": "last"}
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("is_admitted", [True, False], ids=["admitted", "shared key"])
 def test_a_replaced_node_whose_etcd_went_back_is_a_warning(day: Day, tmp_path: Path, is_admitted: bool) -> None:
     day.etcd.stop()

@@ -71,6 +71,7 @@ def test_the_new_volume_is_retained_and_the_old_one_reserved_before_the_claim_go
     assert (obstacle["reason"], obstacle["displacedVolume"], obstacle["gone"]) == ("new-claim", "empty", True)
 
 
+@pytest.mark.extended(after=3)
 @pytest.mark.parametrize(
     "change",
     [
@@ -148,6 +149,7 @@ def test_a_named_node_gets_its_labels_and_keeps_those_of_its_kubelet(
     assert server.find("node", "w1")["metadata"]["labels"] == node("large", disk="ssd")["metadata"]["labels"]
 
 
+@pytest.mark.extended
 def test_an_overwrite_leaves_the_keep_policy_to_what_helm_has_installed_again(
     server: SmallApiServer, etcd: EtcdProcess, tmp_path: Path
 ) -> None:

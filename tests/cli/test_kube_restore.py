@@ -165,6 +165,7 @@ def test_an_object_that_names_the_former_uid_of_another_one_is_named(
     assert "configmaps/other" not in said
 
 
+@pytest.mark.extended
 def test_a_run_that_was_cut_off_after_any_write_is_finished_by_the_next(
     server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -193,6 +194,7 @@ def test_a_run_that_was_cut_off_after_any_write_is_finished_by_the_next(
         assert "backstay-unfinished" not in json.dumps(found)
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("how", ["configmap/app", "configmaps", "secrets,cm"])
 def test_changed_objects_are_kept_unless_they_are_named(
     how: str, server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -312,6 +314,7 @@ def test_an_object_that_the_server_refuses_keeps_no_other_from_coming_back(
     assert "exceeded quota: small" in capsys.readouterr().err
 
 
+@pytest.mark.extended
 def test_an_interrupted_restore_explains_how_to_continue(server: SmallApiServer, tmp_path: Path) -> None:
     asked = threading.Event()
 
@@ -857,6 +860,7 @@ def test_an_overwritten_claim_on_another_volume_is_not_as_in_the_backup(
     assert "1 object restored, 0 of them as in the backup" in capsys.readouterr().out
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("policy", "replicas"), [("Delete", 2), ("Retain", 1)])
 def test_an_overwrite_scales_no_stateful_set_down_that_would_lose_claims(
     server: SmallApiServer,

@@ -47,6 +47,7 @@ def family(chance: random.Random) -> list[Json]:
     return [*orders, *secrets, made("Deployment", "web", "apps/v1", spec={"template": {"spec": pod}}, metadata=owner)]
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("seed", range(CASES))
 def test_a_repeated_restore_brings_what_was_refused_or_excluded(
     seed: int, server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]

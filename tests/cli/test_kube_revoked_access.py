@@ -48,6 +48,7 @@ def revoke_then_delete_namespace(day: Day, *revoked: Json) -> None:
     day.delete(*contents, SETTINGS, TODAY, SHOP)
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("way", ["--yes", "prompt", "printed state", "folder"])
 def test_revoked_access_stays_deleted_unless_a_restored_object_needs_it(day: Day, way: str) -> None:
     revoke_then_delete_namespace(day, ADMIN, LEAVER, UNUSED, USED)
@@ -68,6 +69,7 @@ def test_a_restore_of_the_whole_cluster_does_not_restore_a_revoked_cluster_role_
     assert existing(day, ADMIN, OWNED, POD) == [OWNED, POD]
 
 
+@pytest.mark.extended
 def test_a_revoked_binding_of_a_restored_workload_gives_status_3_and_its_command(day: Day) -> None:
     revoke_then_delete_namespace(day, OF_APP)
     day.restore("near -n shop --dry-run", 3)
@@ -78,6 +80,7 @@ def test_a_revoked_binding_of_a_restored_workload_gives_status_3_and_its_command
     assert existing(day, OF_APP) == [OF_APP]
 
 
+@pytest.mark.extended
 def test_the_command_for_the_other_losses_omits_bindings(day: Day) -> None:
     put_all(day.etcd, *EVERYTHING, other := made("ConfigMap", "other", namespace="pay"))
     day.run("backup near")

@@ -82,6 +82,7 @@ def names(listed: Any) -> list[str]:
     return [item["metadata"]["name"] for item in listed["items"]]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["k1.30.14", "k1.37.2", "k1.37.2-upgraded"])
 def test_discovery_leads_to_every_object_of_a_real_cluster_in_its_listed_version(name: str, tmp_path: Path) -> None:
@@ -278,6 +279,7 @@ def shell(db: Path, home: Path, *words: str, typed: str = "", **variables: str) 
     return subprocess.run(command, env=environment, input=typed, capture_output=True, text=True, check=False)
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.slow
 @pytest.mark.parametrize(("line", "status"), [("exit 0", 0), ("exit 7", 7), ("kill -9 $$", 137)])
 def test_the_status_is_the_commands_and_nothing_stays(db: Path, tmp_path: Path, line: str, status: int) -> None:
@@ -301,6 +303,7 @@ def test_nothing_stays_after_kill_9(db: Path, tmp_path: Path) -> None:
         time.sleep(0.05)
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.slow
 @pytest.mark.parametrize(("program", "words"), [("bash", []), ("sh", []), ("false", []), ("sh", ["--", "bash"])])
 def test_a_startup_file_cannot_redirect_the_shell_and_the_prompt_shows_a_later_change(

@@ -74,6 +74,7 @@ def mark_as_thief(hosts: TimerHosts, rule: str) -> set[str]:
     return marked(hosts) - before
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("change", "is_upgraded"), [("count", False), ("archive", False), ("archive", True)])
 def test_the_next_host_brings_the_backups_back_without_an_alert(
     hosts: TimerHosts, change: str, is_upgraded: bool
@@ -91,6 +92,7 @@ def test_the_next_host_brings_the_backups_back_without_an_alert(
     assert not hosts.alerts
 
 
+@pytest.mark.extended
 def test_a_host_that_keeps_the_old_rules_is_reported_with_its_next_mark(hosts: TimerHosts) -> None:
     old_rules = shutil.copy(hosts.config, hosts.root / "cp2.toml")
     edit(hosts, *LONGER["count"])
@@ -101,6 +103,7 @@ def test_a_host_that_keeps_the_old_rules_is_reported_with_its_next_mark(hosts: T
     assert "points-disputed" in hosts.type("run", "--now", "-o", "json").out
 
 
+@pytest.mark.extended
 def test_a_later_edit_of_the_file_does_not_bring_the_old_rules_back(hosts: TimerHosts) -> None:
     edit(hosts, *LONGER["count"])
     hosts.must("run", "--now")
@@ -109,6 +112,7 @@ def test_a_later_edit_of_the_file_does_not_bring_the_old_rules_back(hosts: Timer
     assert is_disputed(hosts)
 
 
+@pytest.mark.extended
 def test_a_host_without_a_lasting_state_excuses_nothing(hosts: TimerHosts) -> None:
     edit(hosts, *LONGER["archive"])
     (key,) = (hosts.root / "cp1").glob("*/signing.key")
@@ -118,6 +122,7 @@ def test_a_host_without_a_lasting_state_excuses_nothing(hosts: TimerHosts) -> No
     assert "points-disputed" in hosts.type("run", "--now", "-o", "json", host="pod").out
 
 
+@pytest.mark.extended
 def test_a_maintainer_of_the_previous_release_accepts_the_archive(hosts: TimerHosts) -> None:
     (kit,) = hosts.key.parent.glob("recovery-*")
     hosts.must("admit", "near", "--maintainer", "--writer", "vault", "--root-key", kit, host="vault")
@@ -131,6 +136,7 @@ def test_a_maintainer_of_the_previous_release_accepts_the_archive(hosts: TimerHo
     assert not marked(hosts)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_upgraded", [False, True])
 def test_longer_rules_excuse_no_mark_that_the_old_ones_forbade(hosts: TimerHosts, is_upgraded: bool) -> None:
     of_thief = mark_as_thief(hosts, "1d:1d")
@@ -143,6 +149,7 @@ def test_longer_rules_excuse_no_mark_that_the_old_ones_forbade(hosts: TimerHosts
     assert "[points-disputed]" in hosts.alerts[0]["text"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("deleter", HOSTS)
 def test_longer_rules_never_undo_what_a_person_has_deleted_on_another_host(hosts: TimerHosts, deleter: str) -> None:
     (leaked,) = marked(hosts)
@@ -157,6 +164,7 @@ def test_longer_rules_never_undo_what_a_person_has_deleted_on_another_host(hosts
     assert leaked not in {backup["id"] for backup in hosts.backups(extra=False)}
 
 
+@pytest.mark.extended
 def test_an_agent_that_may_not_undelete_stays_quiet_until_the_maintainer_does(hosts: TimerHosts) -> None:
     before = marked(hosts)
     (kit,) = hosts.key.parent.glob("recovery-*")

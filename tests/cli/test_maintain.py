@@ -92,6 +92,7 @@ def host(
         yield found
 
 
+@pytest.mark.extended
 def test_a_run_fetches_each_old_document_once_and_the_next_run_finds_its_damage(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -110,6 +111,7 @@ def test_a_run_fetches_each_old_document_once_and_the_next_run_finds_its_damage(
     host.nights(1, status=6)
 
 
+@pytest.mark.extended
 def test_the_host_drills_and_deletes_and_cannot_read_yesterday(host: Host) -> None:
     (host.root / "operator.key").rename(host.root / "safe.key")
     said = host.nights(5)["maintenance"]
@@ -133,6 +135,7 @@ def test_a_backup_after_midnight_is_a_full_one_so_that_the_host_can_drill_it(hos
     assert notes[1:] == ["", "a full backup, because it is the first one with today's key"]
 
 
+@pytest.mark.extended
 def test_without_the_line_nothing_is_deleted_and_status_names_it(host: Host) -> None:
     host.edit("maintain = true", "#")
     assert host.nights(8)["maintenance"] is None
@@ -144,6 +147,7 @@ def test_without_the_line_nothing_is_deleted_and_status_names_it(host: Host) -> 
     assert not host.findings(status=0)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("megabytes", [30, 4000], ids=["not started", "killed"])
 def test_a_drill_without_memory_blames_no_backup_and_stops_no_deletion(
     host: Host, monkeypatch: pytest.MonkeyPatch, megabytes: int
@@ -161,6 +165,7 @@ def test_a_drill_without_memory_blames_no_backup_and_stops_no_deletion(
     assert "more memory" in host.run("status", status=3, text=True).partition("NEXT:")[2].splitlines()[0]
 
 
+@pytest.mark.extended
 def test_a_drill_that_times_out_blames_no_backup_and_stops_no_deletion(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -177,6 +182,7 @@ def test_a_drill_that_times_out_blames_no_backup_and_stops_no_deletion(
     assert "NEXT: check that this host has enough memory" in host.run("status", status=3, text=True)
 
 
+@pytest.mark.extended
 def test_a_host_whose_runs_are_killed_in_their_drill_still_deletes(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     """In a pod, the kernel kills all processes together."""
     host.nights(3)
@@ -192,6 +198,7 @@ def test_a_host_whose_runs_are_killed_in_their_drill_still_deletes(host: Host, m
     assert "drill-failed" not in host.findings()
 
 
+@pytest.mark.extended
 def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     host.nights(4)
     broken = host.root / "etcd"
@@ -216,6 +223,7 @@ def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, m
     assert "ended during its drill" in host.alerts[0]["text"]
 
 
+@pytest.mark.extended
 def test_changing_the_retention_is_never_reported_as_an_attack(host: Host) -> None:
     host.nights(4)
     host.edit("keep_daily = 3", "keep_daily = 7")
@@ -238,6 +246,7 @@ def test_changing_the_retention_is_never_reported_as_an_attack(host: Host) -> No
     ]
 
 
+@pytest.mark.extended
 def test_marks_that_this_host_has_not_made_are_reported_and_delete_nothing(host: Host) -> None:
     host.edit("keep_daily = 3", "keep_daily = 30")
     host.nights(6)

@@ -67,6 +67,7 @@ def test_ctrl_c_is_no_error_for_the_person_who_has_pressed_it() -> None:
     assert render(KeyboardInterrupt(), status=130, as_json=False, with_details=False, is_brief=True) == "Interrupted."
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_each_certificate_gets_one_line(tmp_path: Path) -> None:
     assert on_a_terminal("pki", "init", str(tmp_path / "pki"), "--hosts", "cp1,127.0.0.1", environment={})[0] == 0

@@ -48,6 +48,7 @@ def spellings(printed: str, made: datetime, now: datetime) -> Iterator[str]:
         yield from (clock, f"{clock} UTC")
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("seed", few(range(10), 1))
 def test_a_printed_time_selects_its_backup(
     seed: int, zone: str, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch

@@ -47,6 +47,7 @@ def restore_on_a_bare_machine(copies: TwoCopies, kit: Path) -> int:
     return copies.hosts.type("restore", copies.root / "near", "--to", target, "-i", kit, host=target.stem).status
 
 
+@pytest.mark.extended
 def test_the_new_keys_open_all_backups_and_the_old_ones_open_and_grant_nothing(
     copies: TwoCopies, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -74,6 +75,7 @@ def test_the_new_keys_open_all_backups_and_the_old_ones_open_and_grant_nothing(
     assert not copies.hosts.alerts
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("further", [0, 1, 5])
 def test_hosts_and_the_new_kit_notice_that_the_old_documents_were_put_back(copies: TwoCopies, further: int) -> None:
     """With more documents than were deleted, the numbers alone look right. No host has made a backup since then."""
@@ -181,6 +183,7 @@ def test_a_copy_that_was_away_keeps_the_old_keys_until_the_command_is_repeated(c
     assert "Nothing was changed" in copies.replace("--keys", moved).out
 
 
+@pytest.mark.extended
 def test_the_old_kit_stays_valid_if_the_new_one_cannot_open_the_backups(copies: TwoCopies) -> None:
     copies.kit.write_text(read_kit_file(copies.kit).keys.root.as_text())
     for _ in ("with the host's key of today", "without it"):
@@ -191,6 +194,7 @@ def test_the_old_kit_stays_valid_if_the_new_one_cannot_open_the_backups(copies: 
     assert all(copies.readable(copies.new_kit, "near"))
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("name", ["_read", "back_up"])
 def test_a_backup_during_which_the_keys_are_replaced_opens_only_with_the_new_ones(
     copies: TwoCopies, monkeypatch: pytest.MonkeyPatch, name: str
@@ -208,6 +212,7 @@ def test_a_backup_during_which_the_keys_are_replaced_opens_only_with_the_new_one
     assert (copies.readable(copies.new_kit, "near"), copies.readable(copies.kit, "near")) == ([True] * 3, [False] * 3)
 
 
+@pytest.mark.extended
 def test_a_damaged_slot_of_the_new_kit_is_found_without_a_key_and_repaired(copies: TwoCopies) -> None:
     assert copies.replace().status == 0
     copies.night()
@@ -223,6 +228,7 @@ def test_a_damaged_slot_of_the_new_kit_is_found_without_a_key_and_repaired(copie
     assert all(copies.readable(copies.new_kit, "near"))
 
 
+@pytest.mark.extended
 def test_a_switch_to_an_earlier_copy_does_not_bring_the_old_keys_back(copies: TwoCopies) -> None:
     (copies.root / "moved").mkdir()
     copies.hosts.must("copy", "far", copies.root / "moved")
@@ -233,6 +239,7 @@ def test_a_switch_to_an_earlier_copy_does_not_bring_the_old_keys_back(copies: Tw
     assert not any(copies.readable(copies.kit, "moved"))
 
 
+@pytest.mark.extended
 def test_keys_of_an_earlier_replacement_are_never_taken_for_new_ones(copies: TwoCopies) -> None:
     exists = errors.TARGET_EXISTS.exit_status
     assert copies.replace("operator", "--keys", copies.safe).status == exists
@@ -250,6 +257,7 @@ def test_keys_of_an_earlier_replacement_are_never_taken_for_new_ones(copies: Two
     assert all(copies.readable(copies.kit, "near")) and not any(copies.readable(second / "recovery-kit.txt", "near"))
 
 
+@pytest.mark.extended
 def test_a_further_copy_needs_a_replaced_kit_and_then_has_it_too(copies: TwoCopies) -> None:
     assert copies.replace("--keys", copies.safe / "new").status == 0
     kit = copies.safe / "new/recovery-kit.txt"
@@ -261,6 +269,7 @@ def test_a_further_copy_needs_a_replaced_kit_and_then_has_it_too(copies: TwoCopi
     assert copies.readable(kit, "usb") == copies.readable(copies.safe / "new/operator.key", "usb") == [True]
 
 
+@pytest.mark.extended
 def test_the_new_kit_opens_what_a_lifecycle_rule_has_left(copies: TwoCopies) -> None:
     assert copies.replace().status == 0
     copies.night()
@@ -269,6 +278,7 @@ def test_the_new_kit_opens_what_a_lifecycle_rule_has_left(copies: TwoCopies) -> 
         assert restore_on_a_bare_machine(copies, copies.new_kit) in (0, 3)
 
 
+@pytest.mark.extended
 def test_plain_files_of_an_old_key_are_named_and_the_new_kit_opens_those_of_the_old_kit(copies: TwoCopies) -> None:
     public = read_kit_file(copies.kit).keys.identities[0].public
     (copies.root / "files").mkdir()
@@ -281,6 +291,7 @@ def test_plain_files_of_an_old_key_are_named_and_the_new_kit_opens_those_of_the_
     copies.hosts.must("snapshot", "verify", *copies.root.glob("files/*.age"), "-i", copies.new_kit)
 
 
+@pytest.mark.extended
 def test_a_passphrase_is_replaced(copies: TwoCopies) -> None:
     hosts, place, kit = copies.hosts, copies.root / "own", copies.root / "own-kit.txt"
     hosts.variables["BACKSTAY_PASSPHRASE"] = "the first one"

@@ -91,6 +91,7 @@ def test_a_change_while_facts_are_gathered_invalidates_the_plan(
     assert datetime.fromisoformat(json.loads(capsys.readouterr().out)["began"]) <= looked[0]
 
 
+@pytest.mark.extended
 def test_the_whole_story_on_the_command_line(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

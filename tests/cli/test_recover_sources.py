@@ -43,6 +43,7 @@ pytestmark = pytest.mark.slow
 __all__ = ["host", "past"]
 
 
+@pytest.mark.extended
 def test_a_backup_and_the_log_lose_nothing_and_the_runners_up_say_what_they_would_lose(host: Host) -> None:
     host.has_directory("crashed", is_damaged=True)
     first, last = host.has_file("first.db", 2), host.has_file("last.db", 1)
@@ -168,6 +169,7 @@ def test_a_database_without_a_log_is_better_than_an_older_backup(host: Host) -> 
     assert (plan["snapshot"], plan["why_incomplete"]) == (str(host.data / "member/snap/db"), "the member has no log")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("has_old", [False, True])
 @pytest.mark.parametrize("own", ["", "empty", "used", "crashed"])
 def test_the_best_source_is_the_same_whatever_else_lies_around(
@@ -269,6 +271,7 @@ def test_the_backup_of_an_installation_with_another_authority_is_not_chosen(host
     assert host.plan()["source"] == str(real)
 
 
+@pytest.mark.extended(after=5)
 @pytest.mark.parametrize(
     ("line", "why"),
     [
@@ -309,6 +312,7 @@ def test_a_host_without_usable_data_names_what_it_has(host: Host) -> None:
     assert f"{empty}: it is an empty cluster" in host.err
 
 
+@pytest.mark.extended
 def test_a_repository_gives_its_last_backup_before_the_empty_cluster(host: Host) -> None:
     host.has_repository()
     host.has_directory("empty")
@@ -426,6 +430,7 @@ def test_a_file_of_a_remote_etcd_is_told_from_those_of_an_etcd_with_default_name
     assert [is_from_other_etcd(endpoint, etcd, {"10.0.0.1"}) for endpoint in endpoints] == [False, False, False, True]
 
 
+@pytest.mark.extended(after=3)
 @pytest.mark.parametrize("name", ["young.db", "filled.db"], ids=["of this history", "of an earlier cluster"])
 @pytest.mark.parametrize("with_key", [True, False])
 def test_an_imported_old_file_changes_no_plan(host: Host, name: str, with_key: bool) -> None:

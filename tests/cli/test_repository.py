@@ -89,6 +89,7 @@ def test_the_identity_comes_from_a_file_or_the_environment(cli: RepositoryCli) -
     assert cli.run("show", cli.place, "-i", cli.directory / "absent") == 7
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_passphrase_is_a_recipient(cli: RepositoryCli) -> None:
     words = {"BACKSTAY_PASSPHRASE": "correct horse battery staple"}
@@ -138,6 +139,7 @@ def test_init_changes_nothing_with_dry_run_or_where_something_is(cli: Repository
     assert before == sorted(path.read_bytes() for path in cli.place.rglob("*") if path.is_file())
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("options", [("--new-identity", "absent/key"), ("--recovery-kit", "absent/kit")])
 def test_init_creates_no_repository_if_its_keys_cannot_be_saved(cli: RepositoryCli, options: tuple[str, str]) -> None:

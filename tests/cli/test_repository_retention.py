@@ -63,6 +63,7 @@ def test_a_hold_is_a_reason(cli: RepositoryCli) -> None:
     assert {each["id"]: each["reasons"] for each in plan["points"]}[going] == ["held"]
 
 
+@pytest.mark.extended(after=6)
 @pytest.mark.parametrize(
     "wrong",
     [["--keep", "daily"], ["--keep", "1d:"], ["--all-within", "1"], ["--zone", "Nowhere/At-All"], ["--zone", "../x"],

@@ -39,6 +39,7 @@ def upload_backups(cli: RepositoryCli, bucket: S3StandIn, cluster: Cluster, coun
     bucket.objects |= {f"pre/{path.relative_to(cli.place)}": path.read_bytes() for path in files}
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize("backups", few([24, 720], 1))
 def test_status_reads_only_what_is_new_and_still_notices_a_deleted_backup(

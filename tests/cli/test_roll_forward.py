@@ -121,6 +121,7 @@ def test_without_a_proof_nothing_is_restored(
     assert not (tmp_path / "new").exists()
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.slow
 @pytest.mark.parametrize("disaster", ["full disk", "kill -9"])
 def test_no_acknowledged_write_is_missing_after_the_database_is_destroyed(

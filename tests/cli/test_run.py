@@ -350,6 +350,7 @@ def test_metrics_that_cannot_be_sent_are_a_warning_and_the_points_are_made(host:
     assert (said["exit_status"], [bool(each["point"]) for each in said["copies"]]) == (0, [True] * 3)
 
 
+@pytest.mark.extended
 def test_keys_beside_the_state_sign_where_the_state_is_lost(host: Host) -> None:
     host.once()
     keys = host.root / "keys"

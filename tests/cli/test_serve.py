@@ -154,6 +154,7 @@ def test_a_directory_in_use_is_named_and_left_alone(tmp_path: Path) -> None:
         assert value_of(etcd, b"a") == b"1"
 
 
+@pytest.mark.extended(after=4)
 @pytest.mark.parametrize(
     "arguments, kind",
     [
@@ -199,6 +200,7 @@ def test_a_mismatched_key_is_an_error_before_the_data_directory_is_created(tmp_p
     assert not (tmp_path / "data").exists()
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("option", ["--data-dir", "--from"])
 def test_a_damaged_database_is_named_with_the_place_and_left_alone(tmp_path: Path, option: str) -> None:
     with Etcd(tmp_path / "data", in_process=True) as etcd, etcd.client() as client:
@@ -327,6 +329,7 @@ def backups(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("name", ["data", "snapshot.db"])
 def test_a_backup_is_served_at_once_and_not_changed(backups: Path, name: str) -> None:
     before = digests(backups)

@@ -55,6 +55,7 @@ def test_a_point_is_served_and_a_kill_leaves_no_value_on_the_disk(cli: Repositor
         assert left == []
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.slow
 @pytest.mark.parametrize(("at", "value"), [("first", b"one"), ("3", b"two")])
 def test_a_point_or_a_revision_between_is_chosen(cli: RepositoryCli, at: str, value: bytes) -> None:

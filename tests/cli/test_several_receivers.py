@@ -18,6 +18,7 @@ def receiver(path: Path) -> str:
     return str(path)
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.slow
 @pytest.mark.parametrize("broken", ["first", "second"])
 def test_a_receiver_that_fails_gets_the_alert_later_and_the_other_only_once(

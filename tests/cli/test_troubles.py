@@ -43,6 +43,7 @@ CASES = [
 ]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("case", few(CASES, 4), ids=lambda case: "-".join(part.__name__ for part in case))
 def test_a_trouble_alerts_once_when_it_begins_and_once_when_it_ends(
     host: Host, case: tuple[Fault, Callable[[Host, Starts], None]]

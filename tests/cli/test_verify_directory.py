@@ -28,6 +28,7 @@ def test_a_killed_directory_is_verified_with_the_tail_of_its_log(
     assert failed == []
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.slow
 @pytest.mark.parametrize("name", DIRECTORIES)
 def test_hash_kv_of_a_killed_directory_is_what_the_server_answered(
@@ -43,6 +44,7 @@ def test_hash_kv_of_a_killed_directory_is_what_the_server_answered(
         assert (found["hash"], found["compactRevision"]) == (answer, compact), revision
 
 
+@pytest.mark.extended(after=13)
 @pytest.mark.slow
 @pytest.mark.parametrize("name", golden.DAMAGED_DIRS)
 def test_a_damaged_directory_never_ends_in_a_traceback(

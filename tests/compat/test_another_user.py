@@ -34,6 +34,7 @@ def open_place() -> Iterator[Path]:
         os.umask(before)
 
 
+@pytest.mark.extended
 @needs_root
 def test_another_user_cannot_see_the_data_that_commands_read_and_write(open_place: Path, newest_peer: Peer) -> None:
     place = open_place

@@ -107,6 +107,7 @@ def snapshots_in(caplog: pytest.LogCaptureFixture) -> int:
     return sum(record.name == backlog.__name__ and record.msg.startswith("reading") for record in caplog.records)
 
 
+@pytest.mark.extended
 @WAYS
 def test_every_revision_arrives_once_and_in_order_with_a_password(
     etcd_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, way: str
@@ -121,6 +122,7 @@ def test_every_revision_arrives_once_and_in_order_with_a_password(
         assert snapshots_in(caplog) == (way == "snapshot")
 
 
+@pytest.mark.extended
 @WAYS
 def test_values_of_a_megabyte_and_a_large_deletion_stop_nothing(
     etcd_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
@@ -138,6 +140,7 @@ def test_values_of_a_megabyte_and_a_large_deletion_stop_nothing(
         behind.require_caught_up()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("other_mib", [0, 48], ids=["mostly backlog", "mostly other data"])
 def test_catching_up_in_two_repositories_costs_etcd_no_more_than_a_snapshot(
     newest_peer: Peer, tmp_path: Path, caplog: pytest.LogCaptureFixture, other_mib: int
@@ -242,6 +245,7 @@ def test_a_compaction_in_the_middle_of_a_backlog_ends_the_watch_or_costs_nothing
         assert revisions == list(range(2, 1002 if offset == 1 else 2502))
 
 
+@pytest.mark.extended(after=1)
 @WAYS
 def test_a_compaction_of_the_backlog_is_a_gap_that_an_extra_backup_ends(
     newest_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
@@ -254,6 +258,7 @@ def test_a_compaction_of_the_backlog_is_a_gap_that_an_extra_backup_ends(
         assert not behind.archived() and len(behind.hosts.backups(extra=True)) == 1
 
 
+@pytest.mark.extended
 def test_after_a_kill_the_next_run_continues_after_the_last_batch(etcd_peer: Peer, tmp_path: Path) -> None:
     with started(etcd_peer, tmp_path) as behind:
         behind.write(3000, 15_000)

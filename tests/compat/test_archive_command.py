@@ -73,6 +73,7 @@ def archived(command: str, common: Sequence[str]) -> Iterator[subprocess.Popen[b
         process.wait()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("command", ["run", "archive"])
 def test_a_deleted_namespace_comes_back_from_the_second_before(
     newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, capsys: pytest.CaptureFixture[str], command: str
@@ -110,6 +111,7 @@ def test_a_deleted_namespace_comes_back_from_the_second_before(
     assert run(["restore", "near", "--to", str(tmp_path / "no.db"), "--at", "2026-01-01T00:00:00", *common], {}) == 5
 
 
+@pytest.mark.extended
 def test_run_sends_an_alert_about_its_archive_and_ends_cleanly(
     newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -128,6 +130,7 @@ def test_run_sends_an_alert_about_its_archive_and_ends_cleanly(
     assert process.returncode == 0
 
 
+@pytest.mark.extended
 def test_a_refused_archive_reads_its_new_credentials(
     newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -179,6 +182,7 @@ def test_a_running_archive_follows_new_keys_and_ends_when_its_key_is_revoked(
         assert process.wait(SECONDS) == errors.WRITER_REVOKED.exit_status
 
 
+@pytest.mark.extended
 def test_status_tells_that_the_archive_cannot_read_a_cluster_without_a_leader(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -6,6 +6,8 @@ import random
 from contextlib import suppress
 from pathlib import Path
 
+import pytest
+
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.messages.transactions import FROM_KEY, Operation
@@ -60,6 +62,7 @@ def test_every_restored_revision_has_the_hash_of_its_source(
     prove(start_etcd(etcd_peer).endpoint, etcd_peer.version, tmp_path, sample)
 
 
+@pytest.mark.extended
 def test_every_restored_revision_has_the_hash_that_our_server_answered(tmp_path: Path, sample: Sample) -> None:
     with Served() as server:
         prove(server.endpoint, VERSION, tmp_path, sample)

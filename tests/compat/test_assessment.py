@@ -67,6 +67,7 @@ def host(
         yield host
 
 
+@pytest.mark.extended
 def test_an_overwritten_key_shows_everywhere_until_it_is_back(host: AssessedHost, tmp_path: Path) -> None:
     alerts, metrics = [], tmp_path / "backstay.prom"
     with web_hook(alerts) as hook:
@@ -93,6 +94,7 @@ def test_an_overwritten_key_shows_everywhere_until_it_is_back(host: AssessedHost
         assert (host.warnings(), len(alerts)) == ({}, 2)
 
 
+@pytest.mark.extended
 def test_the_last_readable_backup_outlives_the_retention(host: AssessedHost, monkeypatch: pytest.MonkeyPatch) -> None:
     def night(age: int) -> list[str]:
         monkeypatch.setattr(SystemClock, "now", lambda _: datetime.now(UTC) - timedelta(days=age))
@@ -110,6 +112,7 @@ def test_the_last_readable_backup_outlives_the_retention(host: AssessedHost, mon
     assert len(list(host.files.glob("*.files.tar.age"))) == len(list(host.files.glob("*.db.zst.age")))
 
 
+@pytest.mark.extended
 def test_the_printed_line_gives_values_up_and_hides_no_others(host: AssessedHost) -> None:
     with host.plane.client() as client:
         client.kv.put(*secrets("aesgcm:lost:c", 1, "/registry/secrets/old")[0])
@@ -120,6 +123,7 @@ def test_the_printed_line_gives_values_up_and_hides_no_others(host: AssessedHost
     assert host.run("run", "--now") == 3
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("answer", ["elsewhere", "yes"])
 def test_a_host_with_only_etcd_warns_until_a_person_says_where_the_key_is(host: AssessedHost, answer: str) -> None:
     (host.plane.manifests / "kube-apiserver.yaml").unlink()
@@ -138,6 +142,7 @@ def test_a_host_with_only_etcd_warns_until_a_person_says_where_the_key_is(host: 
     )
 
 
+@pytest.mark.extended
 def test_the_files_follow_the_flags_and_the_mounts(host: AssessedHost) -> None:
     host.plane.kubelet.pause()  # it would create a directory for a missing mount
     wanted = {
@@ -181,6 +186,7 @@ def test_the_backups_of_a_test_run_have_their_certificates_and_keys(host: Assess
     assert KEYS in stored_paths(host)
 
 
+@pytest.mark.extended
 def test_a_plain_backup_without_its_certificates_is_incomplete(host: AssessedHost) -> None:
     assert host.run("run", "--now") == 0, host.out
     assert f"{PKI}/etcd/ca.crt" in stored_paths(host)
@@ -189,6 +195,7 @@ def test_a_plain_backup_without_its_certificates_is_incomplete(host: AssessedHos
     assert "backup-incomplete" in host.warnings()
 
 
+@pytest.mark.extended
 def test_an_archive_is_not_ok_while_it_is_ahead_of_its_keys(host: AssessedHost) -> None:
     host.edit('keep = "3d"', 'keep = "3d"\narchive = "2d"')
     host.run("run", "--once")
@@ -245,6 +252,7 @@ def test_a_copy_of_the_keys_below_pki_ends_the_warning(host: AssessedHost) -> No
     assert status == 0, host.out + host.err
 
 
+@pytest.mark.extended
 def test_turning_encryption_on_makes_a_backup_due(host: AssessedHost) -> None:
     write_flags(host)
     put(host, [(key, PLAIN) for key, _ in secrets(RIGHT)])
@@ -256,6 +264,7 @@ def test_turning_encryption_on_makes_a_backup_due(host: AssessedHost) -> None:
     assert host.json("run", "--once")["due"]
 
 
+@pytest.mark.extended
 def test_another_etcd_prefix_is_judged_alike(host: AssessedHost) -> None:
     with host.plane.client() as client:
         for key, _ in secrets(RIGHT):
@@ -267,6 +276,7 @@ def test_another_etcd_prefix_is_judged_alike(host: AssessedHost) -> None:
     assert "backup-unreadable" in host.warnings()
 
 
+@pytest.mark.extended
 def test_a_shared_etcd_with_both_keys_stored_is_ok(host: AssessedHost) -> None:
     put(host, secrets("aescbc:other:c", 9, "/second/secrets/shop"))
     host.plane.path("/second.yaml").write_text(configuration("aescbc:other:c", "identity"))
@@ -274,6 +284,7 @@ def test_a_shared_etcd_with_both_keys_stored_is_ok(host: AssessedHost) -> None:
     assert host.run("run", "--now") == 0, host.out + host.err
 
 
+@pytest.mark.extended
 def test_a_backup_of_a_file_does_not_end_the_warning(host, tmp_path):
     host.edit('["near", "files"]', '["near"]')
     write_keys(host, OVERWRITTEN)
@@ -294,6 +305,7 @@ def test_mounted_files_are_stored_or_named(host: AssessedHost) -> None:
     assert wanted <= stored_paths(host)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("answer", ['given_up = ["/srv/cache"]', 'companions = ["kubeadm", "/srv/cache/0"]'])
 def test_a_large_mounted_directory_is_named_until_a_person_decides(host: AssessedHost, answer: str) -> None:
     host.plane.kubelet.pause()
@@ -347,6 +359,7 @@ def run_later(host: AssessedHost, monkeypatch: pytest.MonkeyPatch, **span: float
     return host.run("run", "--once")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("command", [("run", "--once"), ("backup", "near")])
 def test_a_backup_during_a_restart_is_incomplete_and_is_repeated_without_an_alert(
     host: AssessedHost, alerts: list[Any], monkeypatch: pytest.MonkeyPatch, command: tuple[str, ...]
@@ -361,6 +374,7 @@ def test_a_backup_during_a_restart_is_incomplete_and_is_repeated_without_an_aler
     assert (host.answers("complete"), host.warnings(), alerts) == (["yes", "yes"], {}, [])
 
 
+@pytest.mark.extended
 def test_a_restart_of_etcd_sends_no_alert(
     host: AssessedHost, alerts: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -374,6 +388,7 @@ def test_a_restart_of_etcd_sends_no_alert(
     assert alerts == []
 
 
+@pytest.mark.extended
 def test_a_removed_manifest_is_told_after_some_minutes_until_it_is_given_up(
     host: AssessedHost, alerts: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -386,6 +401,7 @@ def test_a_removed_manifest_is_told_after_some_minutes_until_it_is_given_up(
     assert (host.warnings(), len(alerts)) == ({}, 2)
 
 
+@pytest.mark.extended
 def test_an_empty_key_makes_even_the_first_backup_incomplete(host: AssessedHost) -> None:
     key = host.plane.path(f"{PKI}/etcd/ca.key")
     key.write_bytes(b"")
@@ -396,6 +412,7 @@ def test_an_empty_key_makes_even_the_first_backup_incomplete(host: AssessedHost)
     assert host.answers("complete") == ["yes", "yes"]
 
 
+@pytest.mark.extended
 def test_a_new_machine_gets_the_manifest_that_the_newest_backup_has_lost(host: AssessedHost, alerts: list[Any]) -> None:
     fill(host.plane, 5)
     (host.plane.manifests / "kube-apiserver.yaml").unlink()
@@ -407,6 +424,7 @@ def test_a_new_machine_gets_the_manifest_that_the_newest_backup_has_lost(host: A
     assert any("last complete backup" in notice for notice in plan["notices"])
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize(("path", "status"), [("/etc/haproxy/haproxy.cfg", 0), ("/etc/kubernetes/haproxy.cfg", 3)])
 def test_a_pod_misses_only_a_file_that_it_could_see(
     host: AssessedHost, path: str, status: int, monkeypatch: pytest.MonkeyPatch

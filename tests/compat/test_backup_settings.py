@@ -65,6 +65,7 @@ def host(tmp_path: Path, newest_peer: Peer, capsys: pytest.CaptureFixture[str]) 
         yield host
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("caller", CALLERS)
 def test_a_backup_follows_every_setting(host: ProtectedHost, caller: str, tmp_path: Path) -> None:
     with host.plane.client() as client:

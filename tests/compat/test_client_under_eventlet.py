@@ -5,6 +5,8 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
+
 from tests.support.etcd.etcd_process import StartEtcd
 from tests.support.harness import peers
 from tests.support.harness.peers import Peer
@@ -27,6 +29,7 @@ with connect(sys.argv[2], timeout=30) as etcd, etcd.watch("count", timeout=30) a
 """
 
 
+@pytest.mark.extended
 def test_green_threads_share_a_client_its_locks_and_a_watch(newest_peer: Peer, start_etcd: StartEtcd) -> None:
     address = start_etcd(newest_peer).address.replace("127.0.0.1", "localhost")
     command = [sys.executable, "-c", PROGRAM, str(peers.tool("python-clients").directory / "site"), address]

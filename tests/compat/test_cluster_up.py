@@ -89,6 +89,7 @@ def written_store(data: Path, founder: Founder | None = None) -> tuple[dict[str,
     return expected, revision
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("version", GROWING)
 def test_a_store_grows_to_three_members_and_loses_no_write_with_its_leader(
     version: str, cluster: Cluster, directory: Path, tmp_path: Path
@@ -280,6 +281,7 @@ def test_an_etcd_that_does_not_start_is_explained_and_cleaned_up(
     assert down["stopped"] == [] and not directory.exists()
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize(
     "appeared, sent", [("1.process.json", signal.SIGINT), ("2.process.json", signal.SIGKILL)], ids=["SIGINT", "SIGKILL"]
 )

@@ -97,6 +97,7 @@ def enter(page: Page, console: ConsoleClient, target: str) -> None:
     page.go(f"{console.base}{target}?token={console.links[-1]}")
 
 
+@pytest.mark.extended
 def test_01_the_manifests_of_a_deleted_namespace_are_two_clicks_away(page: Page, tmp_path: Path) -> None:
     page.click("What was deleted?")
     assert page.evaluate("document.querySelector('h1').textContent") == "Namespace production was deleted"
@@ -313,6 +314,7 @@ def test_14_a_thousand_backups_are_drawn_with_their_hole(page: Page, tmp_path: P
         assert page.evaluate("performance.getEntriesByType('navigation')[0].decodedBodySize") < 300_000
 
 
+@pytest.mark.extended
 def test_an_open_page_shows_a_new_backup_and_says_when_the_console_has_ended(page: Page, tmp_path: Path) -> None:
     site = site_with(tmp_path, {"shop": backups(3)})
     with served(site) as console:

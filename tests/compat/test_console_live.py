@@ -7,6 +7,8 @@ import json
 import re
 from pathlib import Path
 
+import pytest
+
 from backstay.blobs.local import LocalStore
 from backstay.console.responses import Options
 from backstay.console.site import LIVE, Dataset, Site, datasets_of
@@ -40,6 +42,7 @@ def test_members_and_leases_are_shown(newest_peer: Peer, tmp_path: Path) -> None
             assert "leader ! alarm NOSPACE" in follow(console, "/live/members")
 
 
+@pytest.mark.extended
 def test_a_backup_is_compared_with_the_running_etcd(newest_peer: Peer, tmp_path: Path) -> None:
     def stored(name: str, **metadata: object) -> tuple[bytes, bytes]:
         whole = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": "shop", **metadata}}

@@ -41,6 +41,7 @@ from tests.support.etcd.etcd_process import EtcdCluster, EtcdProcess, Tls
 from tests.support.harness import peers
 
 
+@pytest.mark.extended
 def test_every_invocation_prints_what_etcdctl_prints(tmp_path: Path) -> None:
     assert len(STEPS_WITH_GROWTH) >= 150
     both_tools(STEPS_WITH_GROWTH, tmp_path, VERSION)
@@ -109,6 +110,7 @@ def test_raised_alarms_are_shown_as_etcdctl_shows_them(tmp_path: Path) -> None:
         assert InProcess(flags)(Step(("put", "key", "value"))) == Outcome("OK\n", "", 0)
 
 
+@pytest.mark.extended
 def test_three_members_are_shown_as_etcdctl_shows_them(tmp_path: Path) -> None:
     with EtcdCluster(peers.peer(VERSION), tmp_path) as cluster:
         first = next(iter(cluster.members.values()))

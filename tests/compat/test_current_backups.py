@@ -92,6 +92,7 @@ def test_behind_a_proxy_a_save_is_current_or_says_otherwise(
             assert ended == 3 or json.loads(host.out)["revision"] >= before
 
 
+@pytest.mark.extended
 def test_a_cut_off_host_saves_another_member_and_its_own_copy_beats_nothing(
     cluster: PartitionedCluster, host: RepositoryCli
 ) -> None:
@@ -111,6 +112,7 @@ def test_a_cut_off_host_saves_another_member_and_its_own_copy_beats_nothing(
     assert status(host)[0] == set()
 
 
+@pytest.mark.extended
 def test_an_imported_stale_file_beats_nothing(cluster: PartitionedCluster, host: RepositoryCli) -> None:
     rotate = ("snapshot", "rotate", host.place, "--keep", "7d", *IMPATIENT, "--endpoints")
     with cluster.cut_off("three"):

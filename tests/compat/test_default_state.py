@@ -204,6 +204,7 @@ def test_a_newer_backup_of_another_host_needs_the_private_key(day: Story) -> Non
     check(day, lambda _: ("evening", 0), ["-i", str(day.hosts.key)])
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("away", ["near", "far"])
 def test_an_unreachable_repository_is_reported(day: Story, away: str) -> None:
     def expected(reader: Reader) -> tuple[str, int]:

@@ -64,6 +64,7 @@ def console_pages(hosts: TimerHosts, host: str = "cp1") -> list[str]:
         return [follow(console, page) for page in ("/etcd", "/etcd/changes")]
 
 
+@pytest.mark.extended
 def test_three_hosts_save_once_and_tell_once_and_the_command_needs_no_key(
     hosts: TimerHosts, cluster: Namespaces
 ) -> None:
@@ -92,6 +93,7 @@ def test_three_hosts_save_once_and_tell_once_and_the_command_needs_no_key(
     assert hosts.alerts == [notice]
 
 
+@pytest.mark.extended
 def test_without_a_key_each_host_restores_only_what_it_has_saved_itself(hosts: TimerHosts, cluster: Namespaces) -> None:
     set_up(hosts, cluster, names=THREE[:2])
     for name, order in (("production", ("cp1", "cp2")), ("team-1", ("cp2", "cp1"))):
@@ -105,6 +107,7 @@ def test_without_a_key_each_host_restores_only_what_it_has_saved_itself(hosts: T
         assert "key-unavailable" in hosts.type("kube", "restore", "near", "-n", name, "--dry-run", host=host).err
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("keep_daily", [2, 7], ids=["an archive that is too short", "the archive"])
 def test_days_later_all_give_one_answer_with_or_without_a_key(
     hosts: TimerHosts, cluster: Namespaces, keep_daily: int
@@ -161,6 +164,7 @@ def test_an_extra_backup_after_midnight_leaves_the_evenings_backup_readable(
     assert "team-1" in hosts.must("kube", "get", "near", "namespaces", "--at", hosts.backups(extra=False)[0]["id"])
 
 
+@pytest.mark.extended
 def test_an_unverified_extra_backup_in_the_nightly_run_does_not_stop_retention(
     hosts: TimerHosts, cluster: Namespaces
 ) -> None:
@@ -227,6 +231,7 @@ def plan_recovery(hosts: TimerHosts) -> Any:
     return json.loads(hosts.must(*words, host="node"))
 
 
+@pytest.mark.extended
 def test_recover_names_an_extra_backup_and_falls_back_beyond_their_damaged_base(
     hosts: TimerHosts, cluster: Namespaces
 ) -> None:
@@ -258,6 +263,7 @@ def test_a_definition_is_saved_and_listed_with_a_notice(hosts: TimerHosts, clust
     assert listed["objects"] == 2 and "restore crd/cars.example.com" in listed["restore"] and len(hosts.alerts) == 1
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("keeps_changes", [False, True])
 def test_a_run_in_between_does_not_split_a_mass_deletion(
     hosts: TimerHosts, cluster: Namespaces, *, keeps_changes: bool
@@ -395,6 +401,7 @@ def test_a_plain_copy_alone_saves_the_last_state(hosts: TimerHosts, cluster: Nam
     assert cluster.has("secrets/production/later")
 
 
+@pytest.mark.extended
 def test_the_hold_of_a_plain_copy_keeps_the_last_state_before_a_mass_deletion(
     hosts: TimerHosts, cluster: Namespaces
 ) -> None:
@@ -411,6 +418,7 @@ def test_the_hold_of_a_plain_copy_keeps_the_last_state_before_a_mass_deletion(
     assert cluster.has("secrets/large/later")
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("is_running", [True, False])
 def test_only_a_running_archive_makes_the_extra_backup_needless(
     hosts: TimerHosts, cluster: Namespaces, *, is_running: bool
@@ -456,6 +464,7 @@ def test_an_emptied_etcd_and_a_damaged_memory_are_no_deletions(hosts: TimerHosts
     assert "extra_backup" not in hosts.timer() and not hosts.listed()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("days", "looks"), [(1, 16), pytest.param(9, 20, marks=[pytest.mark.soak, pytest.mark.timeout(1800)])]
 )

@@ -77,6 +77,7 @@ def plan_recovery(hosts: TimerHosts, etcd: EtcdProcess, host: str = "node") -> s
     return said.out + said.err
 
 
+@pytest.mark.extended
 def test_the_archive_has_the_last_state_and_three_hosts_know_that_without_a_backup(
     hosts: TimerHosts, cluster: Namespaces, etcd: EtcdProcess
 ) -> None:
@@ -97,6 +98,7 @@ def test_the_archive_has_the_last_state_and_three_hosts_know_that_without_a_back
     assert cluster.has(TODAY) and not hosts.listed()
 
 
+@pytest.mark.extended
 def test_another_host_saves_the_state_if_the_one_with_the_archive_is_silent(
     hosts: TimerHosts, cluster: Namespaces
 ) -> None:
@@ -110,6 +112,7 @@ def test_another_host_saves_the_state_if_the_one_with_the_archive_is_silent(
     assert cluster.has(TODAY)
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("gap", ["compaction", "lost batch"])
 def test_after_a_gap_an_extra_backup_saves_the_state(hosts: TimerHosts, cluster: Namespaces, gap: str) -> None:
     set_up(hosts, cluster)
@@ -128,6 +131,7 @@ def test_after_a_gap_an_extra_backup_saves_the_state(hosts: TimerHosts, cluster:
     assert hosts.listed()[0]["at"].startswith(f"{extra['id']}@")
 
 
+@pytest.mark.extended
 @both_set_ups
 @pytest.mark.parametrize("with_namespace", [True, False])
 def test_after_a_mass_deletion_all_name_the_last_state_and_the_hold_keeps_it(
@@ -205,6 +209,7 @@ def test_a_namespace_that_was_created_again_with_all_objects_is_told_but_not_lis
     assert "its objects are new ones" in notice["text"] and not hosts.listed()
 
 
+@pytest.mark.extended(after=1)
 @both_set_ups
 def test_an_idle_run_asks_for_no_range_of_values(
     hosts: TimerHosts, cluster: Namespaces, options: Sequence[str], monkeypatch: pytest.MonkeyPatch
@@ -232,6 +237,7 @@ def test_an_idle_run_asks_for_no_range_of_values(
     assert hosts.listed()[0]["missing"] == 1
 
 
+@pytest.mark.extended
 def test_a_restore_with_a_raised_revision_ends_a_deletion_although_the_counts_are_equal(
     hosts: TimerHosts, cluster: Namespaces, etcd: EtcdProcess
 ) -> None:
@@ -263,6 +269,7 @@ def test_status_names_only_a_state_that_is_still_there(hosts: TimerHosts, cluste
     assert "kept until" not in hosts.must("status") and hosts.listed()[0]["kept_until"] is None
 
 
+@pytest.mark.extended
 def test_repair_takes_the_history_of_an_extra_backup_from_another_repository(
     hosts: TimerHosts, cluster: Namespaces
 ) -> None:
@@ -283,6 +290,7 @@ def test_repair_takes_the_history_of_an_extra_backup_from_another_repository(
     assert cluster.has(TODAY)
 
 
+@pytest.mark.extended
 def test_history_and_the_console_read_all_kept_days_and_name_the_period(hosts: TimerHosts, cluster: Namespaces) -> None:
     def write(name: str, colour: str) -> None:
         cluster.put(made("ConfigMap", name, namespace="production", data={"colour": colour}))
@@ -318,6 +326,7 @@ def test_history_and_the_console_read_all_kept_days_and_name_the_period(hosts: T
         assert "Search all kept days" in follow(console, "/etcd/changes")
 
 
+@pytest.mark.extended
 def test_a_search_that_skips_quiet_days_finds_both_deletions_of_an_object(
     hosts: TimerHosts, cluster: Namespaces, monkeypatch: pytest.MonkeyPatch
 ) -> None:

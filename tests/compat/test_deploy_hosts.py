@@ -41,6 +41,7 @@ def column(report: Any, key: str) -> list[Any]:
     return [host[key] for host in report["hosts"]]
 
 
+@pytest.mark.extended
 def test_one_command_sets_up_all_hosts_adds_a_replaced_one_and_spreads_a_change(laptop: Laptop, tmp_path: Path) -> None:
     first = laptop.json(*DEPLOY)
     assert column(first, "admitted_to") == [["near"], ["near"]]
@@ -75,6 +76,7 @@ def test_one_command_sets_up_all_hosts_adds_a_replaced_one_and_spreads_a_change(
     assert len(list(laptop.home.glob("near/holds/*"))) == 1
 
 
+@pytest.mark.extended
 def test_after_a_recovery_a_new_machine_makes_backups_if_the_kit_is_at_hand(laptop: Laptop, tmp_path: Path) -> None:
     (tmp_path / "cp1/etc/backstay").mkdir(parents=True)
     shutil.copy(laptop.home / "backstay.toml", tmp_path / "cp1/etc/backstay")
@@ -90,6 +92,7 @@ def test_after_a_recovery_a_new_machine_makes_backups_if_the_kit_is_at_hand(lapt
     assert len(list(laptop.home.glob("near/manifests/*/*"))) == 1
 
 
+@pytest.mark.extended
 def test_on_a_terminal_a_host_can_warn_and_gets_the_credentials_that_were_saved_here(
     laptop: Laptop, tmp_path: Path
 ) -> None:
@@ -104,6 +107,7 @@ def test_on_a_terminal_a_host_can_warn_and_gets_the_credentials_that_were_saved_
     assert VariablesFile(tmp_path / "cp1", "etcd").read() == {"BACKSTAY_SMTP_USER": "ops"}
 
 
+@pytest.mark.extended
 def test_status_asks_each_host_and_tells_a_new_one_how_to_get_its_timer(laptop: Laptop, tmp_path: Path) -> None:
     laptop.json(*DEPLOY)
     well = laptop.run("status")

@@ -12,6 +12,7 @@ from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import ControlPlane
 
 
+@pytest.mark.extended
 def test_a_failed_backup_is_reported_until_one_succeeds(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -49,6 +49,7 @@ def with_little_room() -> contextlib.AbstractContextManager[object]:
     return mock.patch.object(LocalHost, "disk", return_value=replace(DISK, available=DISK.total // 20))
 
 
+@pytest.mark.extended
 def test_an_alarm_is_told_once_is_shown_everywhere_and_ends_with_its_repair(host: ProtectedHost) -> None:
     before = host.run("status")
     with host.plane.client() as client, pytest.raises(errors.BackstayError):
@@ -73,6 +74,7 @@ def test_a_run_without_work_looks_only_when_it_is_time_and_adds_nothing_to_etcds
         assert client.maintenance.status().raft_index == index
 
 
+@pytest.mark.extended
 def test_neither_a_defect_of_the_watch_nor_its_unsent_alert_fails_the_run(host: ProtectedHost) -> None:
     with mock.patch(GATHER, side_effect=ZeroDivisionError):
         assert alerts_of_run(host) == ""
@@ -84,6 +86,7 @@ def test_neither_a_defect_of_the_watch_nor_its_unsent_alert_fails_the_run(host: 
     assert "the alert was not sent" in host.err
 
 
+@pytest.mark.extended
 def test_a_full_state_directory_does_not_repeat_the_alert_with_each_run(host: ProtectedHost) -> None:
     def refuse_state(disk: Disk, path: Path, data: bytes, *, mode: int) -> None:
         if path.is_relative_to(host.place / "state"):
@@ -94,6 +97,7 @@ def test_a_full_state_directory_does_not_repeat_the_alert_with_each_run(host: Pr
         assert ["[disk-low]" in alerts_of_run(host) for _ in range(2)] == [True, False]
 
 
+@pytest.mark.extended
 def test_one_setting_ends_the_watch_and_its_alert(host: ProtectedHost) -> None:
     with with_little_room():
         assert "[disk-low]" in alerts_of_run(host)
@@ -115,6 +119,7 @@ def test_status_begins_with_a_dead_etcd_before_its_alert_is_due(host: ProtectedH
     assert host.out.startswith("ETCD: A member of etcd does not answer")
 
 
+@pytest.mark.extended
 def test_status_shows_an_undelivered_alert_until_a_message_arrives(host: ProtectedHost) -> None:
     before = host.run("status")
     host.environment["BACKSTAY_ALERT"] = f"/bin/ls {host.place}/works"
@@ -130,12 +135,14 @@ def test_status_shows_an_undelivered_alert_until_a_message_arrives(host: Protect
     assert "ALERTS FAIL" not in host.out
 
 
+@pytest.mark.extended
 def test_two_looks_that_miss_their_deadline_send_an_alert(host: ProtectedHost) -> None:
     with mock.patch(GATHER, side_effect=errors.COPY_LATE.error("no answer")):
         assert ["[checks-unfinished]" in alerts_of_run(host) for _ in range(3)] == [False, True, False]
     assert "no longer reports" in alerts_of_run(host)
 
 
+@pytest.mark.extended
 def test_an_accepted_warning_ends_for_doctor_and_the_watch_but_an_error_does_not(host: ProtectedHost) -> None:
     doctor = ("doctor", "--only", "space")
     with with_little_room():

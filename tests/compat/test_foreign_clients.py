@@ -49,6 +49,7 @@ def compare(ours: EtcdProcess, real: EtcdProcess, clients: Sequence[str], argume
         assert work(client, ours, arguments) == work(client, real, arguments), f"{client} {arguments}"
 
 
+@pytest.mark.extended
 def test_they_do_the_same_with_and_without_users(
     newest_peer: Peer, start_etcd: StartEtcd, start_backstay: StartEtcd
 ) -> None:
@@ -59,6 +60,7 @@ def test_they_do_the_same_with_and_without_users(
     compare(ours, real, ("etcd3gw", "aetcd"), USER)  # etcd3 gives a password to nobody without TLS
 
 
+@pytest.mark.extended
 def test_they_do_the_same_over_tls(
     newest_peer: Peer, start_etcd: StartEtcd, start_backstay: StartEtcd, certificates: Tls
 ) -> None:

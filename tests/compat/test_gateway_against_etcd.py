@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from http.client import HTTPConnection
 
+import pytest
+
 from tests.compat.gateway_script import SCRIPT, GatewayRequest, ask
 from tests.support.etcd.etcd_process import StartEtcd
 from tests.support.harness.peers import Peer
@@ -12,6 +14,7 @@ from tests.support.harness.peers import Peer
 A = "YQ=="
 
 
+@pytest.mark.extended
 def test_every_answer_over_http_is_etcds(newest_peer: Peer, start_etcd: StartEtcd, start_backstay: StartEtcd) -> None:
     etcd, backstay = start_etcd(newest_peer), start_backstay(newest_peer)
     different = []

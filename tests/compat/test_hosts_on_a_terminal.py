@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import ControlPlane
 from tests.support.hosts.laptop import Laptop
@@ -9,6 +11,7 @@ from tests.support.hosts.three_hosts import Hosts
 from tests.support.incidents.recoveries import break_database, fill
 
 
+@pytest.mark.extended
 def test_doctor_and_recover_work_on_a_terminal(tmp_path: Path, newest_peer: Peer) -> None:
     laptop = Laptop(tmp_path, "cp1")
     with ControlPlane(tmp_path / "cp1", newest_peer) as plane:
@@ -24,6 +27,7 @@ def test_doctor_and_recover_work_on_a_terminal(tmp_path: Path, newest_peer: Peer
         plane.wait_ready()
 
 
+@pytest.mark.extended
 def test_doctor_checks_an_upgrade_and_finds_a_missing_timer_on_all_hosts(tmp_path: Path, newest_peer: Peer) -> None:
     laptop = Laptop(tmp_path, "cp1,cp2")
     with Hosts(tmp_path, newest_peer, 2) as hosts:

@@ -4,6 +4,8 @@ import json
 import re
 import shlex
 
+import pytest
+
 from tests.support.backups import two_copy_story
 from tests.support.backups.two_copy_story import Story
 from tests.support.kubernetes import small_cluster
@@ -65,6 +67,7 @@ def test_a_custom_type_is_not_taken_for_a_file(story: Story) -> None:
         assert said.status not in (0, 3) and hint in said.err, said
 
 
+@pytest.mark.extended
 def test_the_command_that_status_prints_works_without_the_certificates_of_etcd(story: Story) -> None:
     hosts = story.hosts
     story.set_up()

@@ -161,6 +161,7 @@ def elections(caller: Caller) -> None:
     leader()
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("script", [locks, elections])
 def test_both_services_answer_as_etcds_also_of_an_encrypted_store(
     newest_peer: Peer,

@@ -120,6 +120,7 @@ def peer(request: pytest.FixtureRequest) -> Peer:
     return peers.peer(request.param)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("changed", ["one", "two"])
 def test_a_changed_value_is_reported_after_three_compactions(site: Site, changed: str) -> None:
     """The first one is older than the value, and the second one must have become the one before the last."""
@@ -140,6 +141,7 @@ def test_a_changed_value_is_reported_after_three_compactions(site: Site, changed
     assert site.cluster.computed_hashes() == 0
 
 
+@pytest.mark.extended
 def test_the_report_outlasts_a_restart_and_ends_with_a_repair_and_a_new_backup(site: Site) -> None:
     site.cluster.compact()
     site.back_up()
@@ -164,6 +166,7 @@ def test_the_report_outlasts_a_restart_and_ends_with_a_repair_and_a_new_backup(s
     assert "member-outvoted" not in site.cli.out and "backup-diverged" not in site.cli.out
 
 
+@pytest.mark.extended
 def test_a_rolling_restart_and_a_learner_cause_no_alarm_and_no_pause(site: Site, start_etcd: StartEtcd) -> None:
     site.cluster.compact()
     site.back_up()
@@ -189,6 +192,7 @@ def test_a_rolling_restart_and_a_learner_cause_no_alarm_and_no_pause(site: Site,
     assert site.look() == []
 
 
+@pytest.mark.extended
 def test_without_new_compactions_the_members_compute_their_hashes_once_a_day(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -213,6 +217,7 @@ def test_a_release_without_stored_hashes_is_still_compared(site: Site, monkeypat
     site.require_backup_of_majority()
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("changed", ["one", "three"], ids=["the member of this host", "another member"])
 def test_a_member_that_differs_stops_neither_the_backups_nor_the_archive(
     site: Site, monkeypatch: pytest.MonkeyPatch, changed: str
@@ -246,6 +251,7 @@ def test_three_members_that_all_differ_get_no_backup(site: Site) -> None:
     assert "members-disagree" in site.cli.err
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("compactions", [0, 2], ids=["a fresh hash differs", "a newer stored hash differs"])
 def test_an_old_agreement_does_not_outvote_a_member_that_has_the_right_data(site: Site, compactions: int) -> None:
     """Only the member that was away is due. The stored hash of the third is older than the damage."""

@@ -14,6 +14,7 @@ from tests.support.harness import peers
 from tests.support.server.etcd_server import BackstayServer
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("kind", "release"), [("learner", "3.7.3"), ("voter", "3.5.35"), ("voter", "3.7.3")])
 def test_a_member_added_here_joins_under_etcd(kind: str, release: str, tmp_path: Path) -> None:
     newest_peer = peers.peer(release)

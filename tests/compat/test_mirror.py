@@ -47,6 +47,7 @@ def until(client: Client, wanted: Callable[[dict[bytes, bytes]], bool]) -> dict[
     return found
 
 
+@pytest.mark.extended
 def test_a_mirror_copies_and_follows_until_it_is_interrupted(source: EtcdProcess, destination: Etcd) -> None:
     command = [sys.executable, "-m", "backstay", "ctl", f"--endpoints={source.address}", "make-mirror"]
     flags = ["--prefix=app/", "--dest-prefix=copy/", destination.address]
@@ -91,6 +92,7 @@ def test_a_dry_run_writes_nothing(
         assert content(there) == {}
 
 
+@pytest.mark.extended
 def test_nothing_is_sent_in_plain_text_if_the_destination_must_have_tls(source: EtcdProcess, destination: Etcd) -> None:
     source.etcdctl("put", "secret", "value")
     command = [sys.executable, "-m", "backstay", "ctl", f"--endpoints={source.address}", "make-mirror"]

@@ -83,6 +83,7 @@ def times_read(host: Host, place: str, read_bytes: Counter[str]) -> float:
     return read_bytes.pop(place) / sum(path.stat().st_size for path in host.files(place))
 
 
+@pytest.mark.extended
 def test_a_run_reads_each_copy_once_and_starts_one_etcd(host: Host, read_bytes: Counter[str]) -> None:
     near, far = copies = host.night().values()
     assert all(1 <= times_read(host, place, read_bytes) < 1.05 for place in PLACES)
@@ -110,6 +111,7 @@ def test_a_run_removes_old_undo_files(host: Host) -> None:
     assert list(old.parent.iterdir()) == [new]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "command", ["drill far", "verify far", "verify far --level rebuilt", "verify far --level drilled"]
 )
@@ -121,6 +123,7 @@ def test_a_command_reads_a_backup_once(host: Host, read_bytes: Counter[str], com
     assert host.etcd_starts() == 1 + ("drill" in command)
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize(
     ("place", "files", "at"),
     [

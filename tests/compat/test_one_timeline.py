@@ -46,6 +46,7 @@ def work_and_delete(story: Story, seed: str) -> None:
     story.tick()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("case", few(list(dict.fromkeys(STORIES)), 5))
 def test_all_commands_name_the_newest_state_that_any_copy_has(story: Story, etcd: EtcdProcess, case: str) -> None:
     copy, fault, count = case.split("-")
@@ -95,6 +96,7 @@ def test_the_name_of_a_repository_narrows_the_question_and_a_copy_that_is_away_i
     assert story.json("kube", "restore", "near", "-n", "shop", "--dry-run")["gap"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("away", "stale"), [("near", "far"), ("far", "near")])
 @pytest.mark.parametrize("was_deleted_before", [False, True])
 def test_a_script_gets_no_stale_state_while_another_copy_is_away(
@@ -117,6 +119,7 @@ def test_a_script_gets_no_stale_state_while_another_copy_is_away(
     assert story.value("menu") == "night"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", ["away", "late"])
 def test_the_backup_before_the_latest_is_not_counted_in_a_copy_that_has_missed_it(story: Story, fault: str) -> None:
     hosts = story.hosts
@@ -135,6 +138,7 @@ def test_the_backup_before_the_latest_is_not_counted_in_a_copy_that_has_missed_i
     assert [hosts.must("kube", "get", source, *value) for source in ("a.db", "latest~1")] == ["monday", "monday"]
 
 
+@pytest.mark.extended
 def test_the_advised_recovery_takes_the_changes_that_etcd_has_lost_after_its_last_backup(
     story: Story, etcd: EtcdProcess, tmp_path: Path
 ) -> None:
@@ -157,6 +161,7 @@ def test_the_advised_recovery_takes_the_changes_that_etcd_has_lost_after_its_las
     assert re.search(rf"(revision |@){newest}\b", plan.out + plan.err), plan
 
 
+@pytest.mark.extended
 def test_a_newer_backup_in_a_plain_copy_is_named(story: Story) -> None:
     hosts = story.hosts
     story.set_up()
@@ -192,6 +197,7 @@ def test_a_newer_copy_without_its_key_is_not_passed_over(story: Story) -> None:
     assert said.status == 7 and story.value("menu") is None, said
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("question", ["kube lost", "kube restore -n shop"])
 def test_a_question_saves_the_last_minutes_by_catching_up_and_advises_no_backup(story: Story, question: str) -> None:
     story.set_up()
@@ -207,6 +213,7 @@ def test_a_question_saves_the_last_minutes_by_catching_up_and_advises_no_backup(
     assert (story.value("menu"), story.backups()) == ("today", backups)
 
 
+@pytest.mark.extended
 def test_a_host_without_the_key_names_the_right_one_and_leaves_nothing_in_its_way(story: Story) -> None:
     story.set_up(3)
     work_and_delete(story, "")
@@ -216,6 +223,7 @@ def test_a_host_without_the_key_names_the_right_one_and_leaves_nothing_in_its_wa
     assert story.value("menu") == "today"
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize(
     "line",
     ["kube lost", "kube restore -n shop --yes", "kube search absent", "kube search absent --history",
@@ -243,6 +251,7 @@ def test_the_history_of_an_object_ends_with_the_way_back(story: Story) -> None:
     assert story.value("menu") == "today"
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("options", [(), ("--no-archive",)], ids=["archive", "extra backups"])
 def test_a_restore_names_the_deletions_before_its_state_until_they_are_back(
     story: Story, options: tuple[str, ...]
@@ -258,6 +267,7 @@ def test_a_restore_names_the_deletions_before_its_state_until_they_are_back(
     assert (said.status, "lack" in said.err) == (0, False), said
 
 
+@pytest.mark.extended
 def test_the_referee_is_content_with_a_deleted_namespace_that_only_the_second_copy_knows(story: Story) -> None:
     story.set_up()
     hosts = story.hosts

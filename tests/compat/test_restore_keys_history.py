@@ -76,6 +76,7 @@ def states_in(said: Said) -> list[str]:
     return re.findall(r"--at (\S+):", said.err)
 
 
+@pytest.mark.extended
 def test_the_last_values_come_back_wherever_the_deletion_is_and_a_second_run_changes_nothing(app: App) -> None:
     for place in ("etcd", "archive", "backup"):
         app.put(place, "abcd")
@@ -100,6 +101,7 @@ def test_the_last_values_come_back_wherever_the_deletion_is_and_a_second_run_cha
         app.tick()
 
 
+@pytest.mark.extended
 def test_several_deletions_need_a_choice_and_expired_leases_do_not_count(app: App) -> None:
     app.delete("a")
     app.tick()
@@ -122,6 +124,7 @@ def test_several_deletions_need_a_choice_and_expired_leases_do_not_count(app: Ap
     assert app.values == {"a": "noon", "b": "evening", "c": "noon"}
 
 
+@pytest.mark.extended
 def test_each_named_key_gets_its_own_last_value(app: App) -> None:
     app.delete("a")
     app.tick()
@@ -154,6 +157,7 @@ def test_a_key_that_the_application_has_created_again_is_a_conflict(app: App) ->
     app.restore("/app/a", status=3)
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("filler", [0, 20], ids=["behind the archive", "beyond the archive"])
 def test_a_restored_etcd_answers_from_its_own_history(app: App, tmp_path: Path, filler: int) -> None:
     app.etcd.stop()

@@ -15,6 +15,7 @@ server = small_cluster.server
 story = two_copy_story.story
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("filler", [0, 20], ids=["behind the archive", "beyond the archive"])
 @pytest.mark.parametrize("host", ["cp1", "laptop"])
 def test_the_version_before_the_deletion_comes_from_the_running_etcd(

@@ -93,6 +93,7 @@ def test_real_etcd_tells_a_watch_the_same(
         informer(client, seen)
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("puts", [0, 3, 40, 6_000], ids=["empty", "inline", "one branch", "two levels of branches"])
 def test_a_directory_has_the_same_content_as_one_from_the_restored_file(puts: int, tmp_path: Path) -> None:
     repo, cluster = SampleRepository(spill=tmp_path), Cluster()

@@ -66,6 +66,7 @@ def add_other_cluster(repository: Path) -> None:
         (repository / "backstay.json").touch()
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("where", ["near", "beside", "../other/repository", "plain"])
 def test_the_archive_leaves_room_for_another_cluster(
     site: tuple[TimerHosts, Client], set_free: SetFree, where: str

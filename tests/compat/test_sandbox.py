@@ -22,6 +22,7 @@ def test_commands_find_no_configuration_and_no_etcd(tmp_path: Path, monkeypatch:
     assert "configuration-not-found" in child.stderr
 
 
+@pytest.mark.extended
 def test_a_test_touches_nothing_of_an_installation_that_other_commands_find(tmp_path: Path) -> None:
     test = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", __file__, "-k", "find_no_configuration"]
     outside = ["sh", "-c", '"$@" list near; ! "$@" get a --dial-timeout 100ms --command-timeout 100ms', "sh", *BACKSTAY]

@@ -93,6 +93,7 @@ REFUSED: dict[str, tuple[list[str], dict[str, str], str]] = {
 }
 
 
+@pytest.mark.extended(after=4)
 @pytest.mark.parametrize("case", REFUSED)
 def test_settings_that_etcd_refuses_are_refused(newest_peer: Peer, tmp_path: Path, case: str) -> None:
     arguments, environment, file = REFUSED[case]
@@ -148,6 +149,7 @@ def accepted(client: str, peer: str) -> dict[str, Case]:
     }
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("case", accepted("", ""))
 def test_settings_that_etcd_accepts_give_the_same_member(newest_peer: Peer, tmp_path: Path, case: str) -> None:
     client_port, peer_port = free_ports(2)

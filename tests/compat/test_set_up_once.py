@@ -16,6 +16,7 @@ SHORT = Setup({"daily": 3, "weekly": 2})
 """A policy that is full within days."""
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(1800)
 def test_forty_days(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     life = Life(SHORT, troubles(SHORT, 12, 20, 24, 26, 28, 30))

@@ -62,6 +62,7 @@ def test_no_command_takes_the_reserve_or_makes_a_write_fail(
     on_shared_disk(tmp_path, newest_peer, scene)
 
 
+@pytest.mark.extended
 def test_a_filling_disk_gets_its_backups_and_says_what_has_yielded(tmp_path: Path, newest_peer: Peer) -> None:
     def scene(host: SharedDisk) -> None:
         host.say(INIT)
@@ -96,6 +97,7 @@ def test_a_filling_disk_gets_its_backups_and_says_what_has_yielded(tmp_path: Pat
     on_shared_disk(tmp_path, newest_peer, scene)
 
 
+@pytest.mark.extended
 def test_a_spool_without_room_stops_and_the_next_backup_frees_it(tmp_path: Path, newest_peer: Peer) -> None:
     def scene(host: SharedDisk) -> None:
         def spooled_bytes() -> int:
@@ -124,6 +126,7 @@ def test_a_spool_without_room_stops_and_the_next_backup_frees_it(tmp_path: Path,
     on_shared_disk(tmp_path, newest_peer, scene)
 
 
+@pytest.mark.extended
 def test_every_command_refuses_a_destination_whose_disk_is_not_mounted(tmp_path: Path, newest_peer: Peer) -> None:
     def scene(host: SharedDisk) -> None:
         host.say(INIT)
@@ -140,6 +143,7 @@ def test_every_command_refuses_a_destination_whose_disk_is_not_mounted(tmp_path:
     on_shared_disk(tmp_path, newest_peer, scene)
 
 
+@pytest.mark.extended
 def test_an_encrypted_rotation_puts_no_plain_snapshot_on_its_destination(tmp_path: Path, newest_peer: Peer) -> None:
     """The destination has room for only one file, and memory for none."""
 

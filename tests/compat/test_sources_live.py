@@ -36,6 +36,7 @@ def options(etcd: EtcdProcess) -> ConnectionOptions:
     return ConnectionOptions.of([etcd.endpoint])
 
 
+@pytest.mark.extended
 def test_more_keys_than_fit_a_page_are_of_one_revision(etcd: EtcdProcess) -> None:
     with Client(options(etcd)) as client:
         for number in range(KEYS):

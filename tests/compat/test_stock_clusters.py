@@ -40,6 +40,7 @@ def assert_quiet(cluster: StockCluster, *, is_pod: bool) -> None:
     assert cluster.alerts == []
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("case", few(CASES, 2), ids=lambda case: f"{case[0]}-{case[1]}")
 def test_a_stock_cluster_is_quiet_until_a_member_dies(case: tuple[str, int], tmp_path: Path) -> None:

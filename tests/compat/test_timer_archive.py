@@ -122,6 +122,7 @@ def test_each_run_stores_one_batch_and_a_run_without_changes_none(day: Day) -> N
     assert day.hosts.type("status").status == 3
 
 
+@pytest.mark.extended
 def test_a_run_sends_a_bucket_few_requests_and_writes_nothing_without_changes(day: Day) -> None:
     with S3StandIn() as bucket:
         day.hosts.variables |= KEYS
@@ -187,6 +188,7 @@ def test_false_as_the_period_gets_advice_that_works(day: Day) -> None:
     assert said.status == 2 and "remove this line" in said.out + said.err
 
 
+@pytest.mark.extended
 def test_changes_stay_for_seven_days_without_a_gap_and_then_expire(day: Day) -> None:
     day.set_up()
     day.tick(count=4)
@@ -217,6 +219,7 @@ def test_after_a_long_reboot_one_extra_backup_restarts_the_archive(day: Day) -> 
     assert "Paused" not in day.hosts.must("status") and not day.hosts.alerts
 
 
+@pytest.mark.extended
 def test_a_script_that_keeps_compacting_costs_few_snapshots_a_day_and_is_told(day: Day) -> None:
     day.set_up(THREE[:2])
     for _ in range(23):
@@ -260,6 +263,7 @@ def test_without_room_for_the_next_backups_the_archive_yields_to_them(
     assert not day.hosts.alerts
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("phase", ["back_up", "drill_and_delete"])
 def test_a_long_run_goes_on_storing_changes(day: Day, monkeypatch: pytest.MonkeyPatch, phase: str) -> None:
     day.set_up()
@@ -280,6 +284,7 @@ def test_a_long_run_goes_on_storing_changes(day: Day, monkeypatch: pytest.Monkey
     day.require_every_revision()
 
 
+@pytest.mark.extended
 def test_three_hosts_store_a_change_once_and_one_goes_on_if_that_host_dies(day: Day) -> None:
     day.set_up(THREE)
     day.tick(THREE)  # until cp3 has stored a batch, the others cannot know that it will
@@ -303,6 +308,7 @@ def test_three_hosts_store_a_change_once_and_one_goes_on_if_that_host_dies(day: 
     assert not day.hosts.alerts
 
 
+@pytest.mark.extended
 def test_the_archive_follows_the_turns_of_the_nightly_backups(day: Day) -> None:
     day.set_up(THREE)
     for _ in range(3):
@@ -315,6 +321,7 @@ def test_the_archive_follows_the_turns_of_the_nightly_backups(day: Day) -> None:
     assert not day.hosts.backups(extra=True) and not day.hosts.alerts
 
 
+@pytest.mark.extended
 def test_changes_of_another_history_never_join_the_archived_ones(day: Day) -> None:
     day.set_up()
     day.tick()
@@ -363,6 +370,7 @@ def test_a_set_up_that_cannot_keep_changes_says_what_is_at_risk(day: Day) -> Non
     assert "plain files cannot keep changes" in day.hosts.type("config", "check").err
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("command", ["defragment", "ctl"])
 @pytest.mark.parametrize("host", ["cp2", "cp1"], ids=["this host keeps the archive", "another host keeps it"])
 def test_the_changes_are_saved_before_backstay_compacts(day: Day, command: str, host: str) -> None:
@@ -404,6 +412,7 @@ def unmount(day: Day, name: str = "near") -> None:
     (day.hosts.root / name).rename(day.hosts.root / f"{name}-away")
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("command", ["defragment", "ctl compaction", "ctl check"])
 def test_unsaved_changes_are_compacted_only_with_the_printed_option(
     day: Day, command: str, monkeypatch: pytest.MonkeyPatch

@@ -68,6 +68,7 @@ def site(peer: Peer, start_etcd: Any, tmp_path: Path) -> Iterator[Site]:
         yield Site(hosts, etcd, client)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("peer", "names"), [("3.4.23", ONE), (None, THREE)], indirect=["peer"])
 def test_a_change_to_users_is_saved_by_one_host_at_most_once_an_hour(site: Site, names: Sequence[str]) -> None:
     site.set_up(names)
@@ -95,6 +96,7 @@ def test_a_change_to_users_is_saved_by_one_host_at_most_once_an_hour(site: Site,
     assert (site.backups(), site.hosts.alerts) == (before + 2, [])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("names", [ONE, THREE])
 def test_a_corrupt_backup_is_replaced_and_stays_listed(site: Site, names: Sequence[str]) -> None:
     site.set_up(names)
@@ -130,6 +132,7 @@ def test_the_timer_notices_deleted_data_files_by_itself(site: Site) -> None:
     assert len(site.hosts.alerts) == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("names", "has_second"), [(ONE, False), (THREE, True)])
 def test_the_printed_commands_rebuild_a_lost_repository_but_not_below_an_empty_mount_point(
     site: Site, names: Sequence[str], has_second: bool, monkeypatch: pytest.MonkeyPatch

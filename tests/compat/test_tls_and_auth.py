@@ -248,6 +248,7 @@ def test_root_may_save(guarded: EtcdProcess, tmp_path: Path, capsys: pytest.Capt
     assert "the same on member" in capsys.readouterr().out
 
 
+@pytest.mark.extended(after=3)
 @pytest.mark.parametrize(
     ("flags", "kind", "words"),
     [

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from queue import SimpleQueue
 
 import grpc
+import pytest
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
@@ -84,6 +85,7 @@ def test_history_that_is_large_comes_in_the_same_fragments(
     assert same(servers, look(False)) == [(False, [b"big/%04d" % number for number in range(20)])]
 
 
+@pytest.mark.extended
 def test_history_comes_in_batches_of_a_thousand_revisions(
     newest_peer: Peer, start_etcd: StartEtcd, start_backstay: StartEtcd
 ) -> None:

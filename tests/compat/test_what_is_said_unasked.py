@@ -131,6 +131,7 @@ def subjects(alerts: Sequence[str]) -> list[str]:
 # --- OK only if etcd has answered ---
 
 
+@pytest.mark.extended
 def test_a_dead_etcd_is_not_ok_after_one_run_and_is_told_once_in_the_third(story: Story) -> None:
     assert story.hear() == []
     story.etcd.kill()
@@ -165,6 +166,7 @@ def test_the_runs_around_a_reboot_are_no_outage(story: Story, monkeypatch: pytes
     assert story.hear() == []
 
 
+@pytest.mark.extended
 def test_one_member_of_three_may_be_away_for_15_minutes(hosts: TimerHosts, members: list[EtcdProcess]) -> None:
     story = Story(hosts, members[0])
     members[0].kill()
@@ -246,6 +248,7 @@ def test_an_alert_that_a_setting_ends_claims_no_cure(story: Story) -> None:
 # --- a full disk ---
 
 
+@pytest.mark.extended
 def test_a_full_disk_silences_nothing(hosts: TimerHosts, etcd: EtcdProcess, monkeypatch: pytest.MonkeyPatch) -> None:
     with small_disk(state := hosts.root / "cp1") as is_mounted:
         if not is_mounted:
@@ -278,6 +281,7 @@ def test_a_full_disk_silences_nothing(hosts: TimerHosts, etcd: EtcdProcess, monk
 # --- two minutes is a promise ---
 
 
+@pytest.mark.extended
 def test_an_hour_without_saved_changes_is_not_ok_and_is_told_once(story: Story) -> None:
     story.live(2)
     with story.share_away():
@@ -311,6 +315,7 @@ def test_a_timer_that_has_stopped_is_not_ok_after_an_hour_and_unknown_elsewhere(
     assert story.hear() == [], "a host that was off gets one run to catch up"
 
 
+@pytest.mark.extended
 def test_an_etcd_without_changes_is_ok_on_each_of_three_hosts(hosts: TimerHosts, etcd: EtcdProcess) -> None:
     story = Story(hosts, etcd, THREE)
     story.live(4)
@@ -320,6 +325,7 @@ def test_an_etcd_without_changes_is_ok_on_each_of_three_hosts(hosts: TimerHosts,
     assert [story.status(host)[:2] for host in THREE] == ["OK"] * 3
 
 
+@pytest.mark.extended
 def test_one_of_three_hosts_tells_that_no_changes_are_saved(hosts: TimerHosts, etcd: EtcdProcess) -> None:
     story = Story(hosts, etcd, THREE)
     story.live(4)
@@ -337,6 +343,7 @@ def test_one_of_three_hosts_tells_that_no_changes_are_saved(hosts: TimerHosts, e
     assert subjects(story.live(6)) == ["The changes of etcd are saved again"]
 
 
+@pytest.mark.extended
 def test_two_rolling_reboots_of_three_hosts_and_a_short_absence_of_the_share_send_no_alert(
     hosts: TimerHosts, etcd: EtcdProcess
 ) -> None:
@@ -361,6 +368,7 @@ def test_two_rolling_reboots_of_three_hosts_and_a_short_absence_of_the_share_sen
 # --- the last state before a loss ---
 
 
+@pytest.mark.extended
 def test_each_loss_names_the_last_saved_state_before_it(story: Story) -> None:
     for _ in range(2):
         story.live(6)
@@ -404,6 +412,7 @@ def keys_of_the_advised_state(story: Story, file: str) -> int:
     return story.hosts.must("keys", file).count("/lasting/")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("first", ["idle run", "run with a backup", "backup by hand", "backup after many writes"])
 def test_an_etcd_that_goes_back_to_a_state_after_the_last_backup_is_not_ok(
     story: Story, tmp_path: Path, first: str
@@ -422,6 +431,7 @@ def test_an_etcd_that_goes_back_to_a_state_after_the_last_backup_is_not_ok(
     assert keys_of_the_advised_state(story, "before.db") == 40
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("first", ["cp1", "cp3"])
 def test_every_host_reports_lost_changes_whichever_makes_the_next_backup(
     hosts: TimerHosts, etcd: EtcdProcess, tmp_path: Path, first: str
@@ -445,6 +455,7 @@ def test_every_host_reports_lost_changes_whichever_makes_the_next_backup(
     assert keys_of_the_advised_state(story, "later.db") == 40
 
 
+@pytest.mark.extended
 def test_a_run_that_is_killed_before_it_holds_the_lost_changes_leaves_that_to_the_next(
     story: Story, tmp_path: Path
 ) -> None:
@@ -457,6 +468,7 @@ def test_a_run_that_is_killed_before_it_holds_the_lost_changes_leaves_that_to_th
     assert keys_of_the_advised_state(story, "before.db") == 40
 
 
+@pytest.mark.extended
 def test_lost_changes_are_kept_and_reported_until_a_person_gives_them_up(story: Story, tmp_path: Path) -> None:
     story.edit(r"(?m)^keep_changes = .*", 'keep_changes = "1d"')
     story.edit(r"(?m)^keep_daily = .*", "keep_daily = 2")
@@ -478,6 +490,7 @@ def test_lost_changes_are_kept_and_reported_until_a_person_gives_them_up(story: 
 # --- the promise of its time ---
 
 
+@pytest.mark.extended
 def test_a_shorter_schedule_makes_no_outage(hosts: TimerHosts, etcd: EtcdProcess) -> None:
     story = Story(hosts, etcd, THREE)
     for _ in range(4):
@@ -501,6 +514,7 @@ def test_a_shorter_schedule_that_no_run_follows_is_late_by_its_own_limit(story: 
 # --- what this machine cannot see ---
 
 
+@pytest.mark.extended
 def test_a_disk_of_another_host_is_unknown_and_its_recorded_trouble_is_shown(story: Story, tmp_path: Path) -> None:
     hosts = story.hosts
     hosts.must("config", "add", "--to", f"own={hosts.root / 'own'}")
@@ -586,6 +600,7 @@ class PlantingStage(TimerStage):
         return self.planted[1] if self.planted and self.planted[0] is Speaker.CONSOLE else super().console_page(host)
 
 
+@pytest.mark.extended
 def test_the_referee_finds_each_of_ten_planted_sentences_and_no_other(story: Story) -> None:
     hosts = story.hosts
     with Client(ConnectionOptions.of([story.etcd.endpoint])) as client:

@@ -44,6 +44,7 @@ def test_a_directory_keeps_the_contract(tmp_path: Path) -> None:
     check_blob_store(make)
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("wrapper", sorted(WRAPPERS))
 def test_a_wrapper_keeps_the_contract(wrapper: str) -> None:
     check_blob_store(lambda: WRAPPERS[wrapper](MemoryStore()))

@@ -17,6 +17,7 @@ from tests.support.samples import kubernetes_cases
 ROUNDS = 60
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("seed", range(3))
 def test_turned_bytes_in_pages_are_damage_or_nothing(seed: int, tmp_path: Path) -> None:
     source = random.Random(seed)

@@ -21,6 +21,7 @@ def items() -> list[KeyValue]:
     return corpus()
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_corrupt_values_are_labelled_and_never_raise(seed: int, items: list[KeyValue]) -> None:
     examiner = ValueExerciser()

@@ -95,6 +95,7 @@ def site(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Site:
     return site
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("harm", [flip, Path.unlink, cut])
 def test_after_a_repair_all_that_is_listed_restores_and_nothing_that_restored_is_gone(
     site: Site, harm: Callable[[Path], None], sample: Sample
@@ -115,6 +116,7 @@ def test_after_a_repair_all_that_is_listed_restores_and_nothing_that_restored_is
         site.json("retention", "sweep", site.place)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("harm", [flip, Path.unlink])
 def test_a_repair_keeps_each_revision_of_an_archive_and_of_merged_files(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], harm: Callable[[Path], None], sample: Sample
@@ -172,6 +174,7 @@ def test_a_copy_brings_back_the_same_bytes_without_a_key_or_a_question(
         assert [path.read_bytes() for path in site.files("quarantine/**/*")] == ([damaged] if damaged else [])
 
 
+@pytest.mark.extended(after=3)
 @pytest.mark.parametrize("reader", ["check", "restore", "restore elsewhere", "get"])
 def test_no_backup_builds_on_damage_that_a_reader_has_met(site: Site, reader: str) -> None:
     flip(site.files("runs/*/base/**/*")[0])

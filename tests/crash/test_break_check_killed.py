@@ -50,6 +50,7 @@ def killed_nights(places: BothPlaces, place: str) -> Iterator[bool]:
     assert step > 5, "pending, the backup, its hold, the fingerprint, and the end of pending"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("accident", ["emptied", "deleted", "reverted"])
 def test_the_backup_before_a_loss_gets_its_hold(places: BothPlaces, place: str, accident: str) -> None:
@@ -66,6 +67,7 @@ def test_the_backup_before_a_loss_gets_its_hold(places: BothPlaces, place: str, 
         places.expect(BREAK, held=[2 if accident == "reverted" else 1])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("place", PLACES)
 def test_data_that_comes_back_and_goes_again_is_held_in_its_last_backup(places: BothPlaces, place: str) -> None:
     places.start_on(None)

@@ -9,6 +9,7 @@ import pytest
 from tests.support.faults.contended_commands import NAMES, contended
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("name", NAMES)
 def test_one_of_two_succeeds_and_a_killed_one_leaves_the_old_state_or_the_whole_result(
     name: str, tmp_path: Path

@@ -15,6 +15,7 @@ from tests.support.commands.repository_cli import RepositoryCli, files_in
 PROGRAM = Path(__file__).with_name("command_then_die.py")
 
 
+@pytest.mark.extended
 def test_a_killed_switch_loses_nothing_and_can_be_repeated(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """It takes some seconds, because each step needs a process."""
     (tmp_path / "host").mkdir()

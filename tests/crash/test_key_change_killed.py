@@ -31,6 +31,7 @@ def values(client: Client) -> dict[bytes, tuple[bytes, int]]:
     return {each.key: (each.value, int(each.mod_revision)) for each in client.kv.range(b"\0", range_end=b"\0").items}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kills", few([1, 60], 1))
 def test_a_kill_during_a_key_change_loses_no_value(kills: int, tmp_path: Path) -> None:
     chance, data, file = random.Random(kills), tmp_path / "data", tmp_path / "keys"

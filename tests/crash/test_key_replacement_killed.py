@@ -38,6 +38,7 @@ def opens_all(place: Path, key: Path) -> bool:
         return False
 
 
+@pytest.mark.extended
 def test_a_killed_replacement_leaves_every_backup_readable_and_is_finished_by_the_same_command(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

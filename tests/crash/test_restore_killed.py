@@ -14,6 +14,7 @@ from tests.support.etcd.restores import golden_snapshot
 from tests.support.faults.faulty_disk import DEAD, CountingDisk
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shape", ["log-elsewhere", "one-member", "all-members"])
 def test_a_killed_restore_leaves_nothing_that_is_not_whole(shape: str, tmp_path: Path) -> None:
     source = golden_snapshot("3.5.35", tmp_path)

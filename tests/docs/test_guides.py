@@ -93,14 +93,25 @@ def play(session: Session, root: Path, capsys: pytest.CaptureFixture[str], *, on
 
 
 @pytest.mark.parametrize("session", SESSIONS, ids=lambda session: f"{session.page.stem}-{session.scene}")
-def test_a_session_prints_what_its_page_shows_and_ends_alike_on_a_terminal(
+def test_a_session_prints_what_its_page_shows(
     session: Session, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert session.scene in SCENES
-    statuses = play(session, tmp_path / "host", capsys, on_terminal=session.on_terminal)
-    if not session.on_terminal:
-        (tmp_path / "pty").mkdir()
-        assert play(session, tmp_path / "pty/host", capsys, on_terminal=True) == statuses
+    play(session, tmp_path / "host", capsys, on_terminal=session.on_terminal)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "session",
+    [session for session in SESSIONS if not session.on_terminal],
+    ids=lambda session: f"{session.page.stem}-{session.scene}",
+)
+def test_a_session_has_the_same_exit_statuses_on_a_terminal(
+    session: Session, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    statuses = play(session, tmp_path / "host", capsys, on_terminal=False)
+    (tmp_path / "pty").mkdir()
+    assert play(session, tmp_path / "pty/host", capsys, on_terminal=True) == statuses
 
 
 def test_the_course_has_twelve_sections_of_one_screen_and_each_lab() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import re
 from pathlib import Path
 
@@ -25,3 +26,10 @@ def test_every_promise_is_held_or_said_not_to_be() -> None:
     open_ones = {int(number) for number in re.findall(r"P(\d+)", PAGE.partition("## Not promised yet")[2])}
     assert open_ones.isdisjoint(held)
     assert sorted(open_ones | set(held)) == list(ALL)
+
+
+def test_no_test_of_a_guarantee_is_moved_out_of_ci() -> None:
+    for path, name in re.findall(r"`(.+)::(.+)`", PAGE):
+        functions = ast.parse((ROOT / path).read_text()).body
+        decorators = [mark for node in functions if getattr(node, "name", "") == name for mark in node.decorator_list]
+        assert not any("mark.extended" in ast.unparse(mark) for mark in decorators), f"{path}::{name}"

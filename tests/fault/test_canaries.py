@@ -114,6 +114,7 @@ def back_up(cli: Watched, cluster: Cluster, *options: object) -> int:
     return cli.run("backup", cli.place, "--from", path, *companions, *options, **cli.vault)  # type: ignore[attr-defined]
 
 
+@pytest.mark.extended
 def test_nothing_planted_appears_where_it_was_not_asked_for(watched: Watched) -> None:
     cli, cluster = watched, planted_cluster()
     for number in range(3):
@@ -146,6 +147,7 @@ def test_nothing_planted_appears_where_it_was_not_asked_for(watched: Watched) ->
     assert VALUE in (cli.directory / "asked.db").read_bytes()
 
 
+@pytest.mark.extended
 def test_nothing_planted_appears_in_any_failure(watched: Watched) -> None:
     cli, cluster = watched, planted_cluster()
     assert back_up(cli, cluster) == 0
@@ -178,6 +180,7 @@ def test_nothing_planted_appears_in_any_failure(watched: Watched) -> None:
     cli.look_everywhere()
 
 
+@pytest.mark.extended
 def test_a_backup_that_is_under_way_shows_nothing_to_the_machine_and_leaves_nothing_when_it_is_killed(
     watched: Watched, tmp_path: Path
 ) -> None:

@@ -74,6 +74,7 @@ def environment_of(directory: Path) -> dict[str, str]:
     return {**os.environ, "PATH": path, "TMPDIR": str(scratch), "BACKSTAY_STATE_DIR": str(directory / "state")}
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("name", COMMANDS)
 def test_ctrl_c_ends_a_command_and_leaves_nothing_behind(cli: Path, name: str) -> None:
     interrupt(cli, name, TRIES, seed=3)

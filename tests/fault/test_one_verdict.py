@@ -124,11 +124,13 @@ def running(host: Host) -> Host:
     return host
 
 
+@pytest.mark.extended
 def test_all_outputs_are_quiet_while_all_is_well(running: Host) -> None:
     run_night(running)
     assert (agreed_troubles(running), running.subjects()) == (set(), [])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "fault",
     [fault for fault in SUBJECTS if fault is not mistake_in_the_configuration],
@@ -141,6 +143,7 @@ def test_all_outputs_show_the_same_trouble(running: Host, fault: Fault) -> None:
         assert running.subjects() == [SUBJECTS[fault][0]]
 
 
+@pytest.mark.extended
 def test_all_outputs_show_a_loss_of_data(running: Host, etcd: Etcd) -> None:
     with etcd.client() as client:
         for number in range(200):
@@ -153,6 +156,7 @@ def test_all_outputs_show_a_loss_of_data(running: Host, etcd: Etcd) -> None:
     assert [event["kind"] for event in ask(running, "report", "--since", "1d")[1][0]["events"]] == ["break"]
 
 
+@pytest.mark.extended
 def test_all_outputs_show_that_the_runs_have_stopped(running: Host) -> None:
     running.shift += timedelta(days=9)
     assert agreed_troubles(running) == {"rpo-breached"}

@@ -28,6 +28,7 @@ SHAPES: dict[str, Restoring] = {
 KINDS = {errno.ENOSPC: errors.TARGET_FULL, errno.EIO: errors.INPUT_OUTPUT, errno.EROFS: errors.TARGET_UNWRITABLE}
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("shape", SHAPES)
 @pytest.mark.parametrize("error_number", KINDS, ids=errno.errorcode.get)
 def test_a_failing_step_is_reported_and_leaves_nothing_behind(shape: str, error_number: int, tmp_path: Path) -> None:

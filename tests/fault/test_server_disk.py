@@ -42,6 +42,7 @@ def holds_after_restart(broken: BackstayServer, acknowledged: Contents) -> None:
         assert everything(etcd) == contents | {b"after": b"the fault"}
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("implementation")
 @pytest.mark.parametrize(("step", "error"), [("sync_data", "EIO"), ("write_at", "ENOSPC"), ("write_at", "EIO")])
 def test_after_a_failed_write_nothing_is_acknowledged_and_nothing_lost(
@@ -70,6 +71,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
         subprocess.run(["umount", place], check=True)
 
 
+@pytest.mark.extended
 def test_a_full_disk_ends_the_store_and_nothing_is_lost(newest_peer: Peer, small_disk: Path) -> None:
     """First a checkpoint has no room, which stops nobody; then the log needs its next segment."""
     settings: dict[str, Any] = {"extra_args": ("--snapshot-count=20",), "log_path": small_disk.with_name("server.log")}

@@ -6,6 +6,8 @@ import os
 import time
 from pathlib import Path
 
+import pytest
+
 from backstay.etcd import Client, ConnectionOptions, Operation
 from backstay.testing import Etcd
 from bench.measure import memory
@@ -14,6 +16,7 @@ KEYS, VALUE_BYTES, OPERATIONS = 20_000, 1_000, 100
 SECONDS = 30.0
 
 
+@pytest.mark.extended
 def test_a_checkpoint_gives_the_memory_of_what_it_wrote_back_to_the_system(tmp_path: Path) -> None:
     with Etcd(tmp_path / "data") as etcd, Client(ConnectionOptions.of([etcd.endpoint])) as client:
         assert etcd.pid is not None

@@ -98,6 +98,7 @@ def hand(
     return StorageCli(tmp_path, capsys, storage)
 
 
+@pytest.mark.extended
 def test_ten_backups_an_outage_in_the_middle_of_one_retention_a_copy_and_a_restore(hand: StorageCli) -> None:
     hand.found()
     cluster, made = small_history(), []
@@ -136,6 +137,7 @@ def test_ten_backups_an_outage_in_the_middle_of_one_retention_a_copy_and_a_resto
     assert (hand.directory / "one.db").read_bytes() == (hand.directory / "two.db").read_bytes()
 
 
+@pytest.mark.extended(after=1)
 def test_every_storage_fault_gives_a_clear_error_and_loses_nothing(
     hand: StorageCli, monkeypatch: pytest.MonkeyPatch
 ) -> None:

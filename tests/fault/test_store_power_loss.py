@@ -49,6 +49,7 @@ def losses(disk: RecordedDisk, place: Path, variants: Sequence[str] = VARIANTS) 
     return seen, lost
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("implementation")
 def test_no_cut_of_the_power_loses_an_acknowledged_write(tmp_path: Path) -> None:
     root = tmp_path / "root"
@@ -82,6 +83,7 @@ class KilledDisk(RecordedDisk):
         super().sync_directory(path)
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("deadly", ["data", "data/member/wal"], ids=["founding", "rotation"])
 def test_a_kill_before_a_name_is_durable_and_a_loss_of_power_later_lose_nothing(deadly: str, tmp_path: Path) -> None:
     """A name that exists after a kill is not durable until its directory is synced."""

@@ -93,6 +93,7 @@ def takes_over(process: EtcdProcess, version: str, promised: dict[str, str]) -> 
         assert len(client.cluster.members().members) == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("version", peers.VERSIONS)
 def test_nothing_is_lost_between_backstay_and_etcd_when_both_are_killed(
     version: str, start_backstay: StartEtcd, tmp_path: Path
@@ -167,6 +168,7 @@ def shake(client: Client, chance: random.Random) -> None:
         client.kv.compact(chance.randint(revision - 20, revision), physical=chance.random() < 0.5)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("version", peers.VERSIONS)
 def test_backstay_goes_on_where_a_real_etcd_was_killed(
     version: str, start_backstay: StartEtcd, start_etcd: StartEtcd, tmp_path: Path
@@ -215,6 +217,7 @@ def may_log_in(process: EtcdProcess, password: str) -> bool:
             return False
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("version", peers.VERSIONS)
 def test_passwords_go_along_and_never_become_empty_ones(
     version: str, start_backstay: StartEtcd, tmp_path: Path
@@ -252,6 +255,7 @@ def test_a_member_of_several_is_refused_with_an_explanation(newest_peer: Peer, t
     assert {path: path.stat().st_mtime_ns for path in (tmp_path / "many" / "one").rglob("*")} == before
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("version", peers.VERSIONS)
 def test_a_snapshot_of_backstay_is_one_to_etcds_own_tools(
     version: str, start_backstay: StartEtcd, start_etcd: StartEtcd, tmp_path: Path
@@ -288,6 +292,7 @@ def test_a_snapshot_of_backstay_is_one_to_etcds_own_tools(
         serves_what_was_settled(client)
 
 
+@pytest.mark.extended
 def test_a_directory_climbs_from_3_4_to_3_7_and_comes_back(
     start_backstay: StartEtcd, start_etcd: StartEtcd, tmp_path: Path
 ) -> None:

@@ -52,6 +52,7 @@ def status(peer: Peer, path: Path) -> dict[str, int]:
     return found
 
 
+@pytest.mark.extended(after=13)
 @pytest.mark.parametrize("version", golden.VERSIONS)
 def test_every_release_finds_in_a_rebuilt_file_what_it_found_in_the_original(
     version: str, etcd_peer: Peer, tmp_path: Path
@@ -64,6 +65,7 @@ def test_every_release_finds_in_a_rebuilt_file_what_it_found_in_the_original(
     assert {**ours, "totalSize": 0} == {**theirs, "totalSize": 0}
 
 
+@pytest.mark.extended(after=3)
 @pytest.mark.parametrize("version", golden.VERSIONS)
 def test_a_server_starts_on_a_rebuilt_file_and_goes_on_from_there(
     version: str, start_etcd: StartEtcd, tmp_path: Path

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from backstay.etcd import Client, Compare, ConnectionOptions, Operation
 from backstay.store.encryption.key_file import new_key_file
 from tests.support.etcd.etcd_process import EtcdProcess, StartEtcd
@@ -29,6 +31,7 @@ def write(client: Client) -> None:
     client.kv.compact(30)
 
 
+@pytest.mark.extended
 def test_etcd_replays_the_log_of_a_killed_encrypted_store(
     etcd_peer: Peer, start_backstay: StartEtcd, tmp_path: Path
 ) -> None:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from backstay.etcd import Client, ConnectionOptions
 from backstay.formats import hashkv, membership, schema
 from backstay.formats.schema import AlarmType
@@ -29,6 +31,7 @@ def member(etcd: EtcdProcess, *arguments: str) -> str:
     return done.stdout if done.returncode == 0 else etcd.etcdctl("member", *arguments).stdout
 
 
+@pytest.mark.extended
 def test_a_whole_log_replays_to_the_database_of_its_server(
     etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path
 ) -> None:

@@ -49,6 +49,7 @@ THREE_MEMBERS = [
 ]
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize(("server", "source", "changes"), ONE_MEMBER)
 def test_a_restored_member_serves_everything_and_answers_the_predicted_hash(
     server: str, source: str, changes: Changes, tmp_path: Path, start_etcd: StartEtcd
@@ -56,6 +57,7 @@ def test_a_restored_member_serves_everything_and_answers_the_predicted_hash(
     check_one_member(server, source, changes, tmp_path, start_etcd)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("server", "source", "changes"), THREE_MEMBERS)
 def test_three_restored_members_form_a_cluster(server: str, source: str, changes: Changes, tmp_path: Path) -> None:
     check_three_members(server, source, changes, tmp_path)

@@ -120,6 +120,7 @@ def check(store: Store, found: Salvage, records: dict[bytes, bytes], hit: set[in
     assert ambiguous <= MOST_AMBIGUOUS
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("seed", range(4))
 def test_only_the_records_on_ten_overwritten_pages_are_lost(
     seed: int, stores: tuple[Store, Store], tmp_path: Path

@@ -25,6 +25,7 @@ def ask(program: Path, *arguments: str) -> str:
     return finished.stdout
 
 
+@pytest.mark.extended(after=11)
 @pytest.mark.parametrize("output", ["json", "simple", "fields", "table"])
 def test_status_prints_byte_for_byte_what_etcd_prints(
     etcd_peer: Peer, output: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]

@@ -162,6 +162,7 @@ class CopyingDisk(LocalStoreDisk):
         self._copy("removed")
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize(("version", "grows"), [("3.5.35", False), ("3.7.3", False), ("3.6.16", True)])
 def test_etcd_starts_on_every_state_of_a_checkpoint(
     version: str, grows: bool, start_etcd: StartEtcd, tmp_path: Path

@@ -16,7 +16,7 @@ import pytest
 from tests.game_day.cases import Accident, Case, draw, draw_replacement
 from tests.game_day.game import play
 from tests.game_day.program import Program, loaded
-from tests.support.harness.sampling import also_in_integration, few
+from tests.support.harness.sampling import few
 from tests.support.samples.released_program import source_of
 
 pytestmark = pytest.mark.timeout(1800)
@@ -142,7 +142,6 @@ def faults_of(case: Case, program: Program, directory: Path) -> str:
         sys.stdout.writelines(path.read_text() for path in directory.glob("transcript.txt"))
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("number", few(range(CASES), 2), ids="case-{:03}".format)
 def test_a_generated_case_has_no_fault(number: int, program: Program, tmp_path: Path) -> None:
     faults = faults_of(draw(number), program, tmp_path)
@@ -155,7 +154,7 @@ def test_a_failed_replacement_of_a_member_has_no_fault(number: int, program: Pro
     assert not faults, faults
 
 
-@pytest.mark.parametrize("story", also_in_integration(list(STORIES), 3))
+@pytest.mark.parametrize("story", list(STORIES))
 def test_a_known_story_has_no_fault(story: str, program: Program, tmp_path: Path) -> None:
     faults = faults_of(STORIES[story], program, tmp_path)
     assert not faults, faults

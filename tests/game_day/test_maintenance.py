@@ -5,16 +5,12 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
-import pytest
-
 from tests.game_day.backups import Backups
 from tests.game_day.cases import Case
 from tests.game_day.cluster import Cluster, retried
 from tests.game_day.program import Program
 from tests.game_day.shell import Shell
 from tests.support.harness import peers
-
-pytestmark = pytest.mark.integration
 
 
 def test_compaction_defragmentation_an_upgrade_and_other_members_make_no_break(

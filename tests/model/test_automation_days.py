@@ -23,6 +23,7 @@ def test_days_with_every_kind_of_outage(tier: str) -> None:
     check_life(world, BUILT_IN[tier], days * DAY)
 
 
+@pytest.mark.extended(after=3)
 @pytest.mark.parametrize("tier", list(BUILT_IN))
 def test_days_without_an_outage(tier: str) -> None:
     simulation = check_life(SimulatedClock(), BUILT_IN[tier], DAYS[tier] / 2 * DAY)

@@ -6,6 +6,8 @@ from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 
+import pytest
+
 from backstay import errors
 from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.maintainer import maintain
@@ -59,6 +61,7 @@ class LockedDeployment(SimulatedDeployment):
         return memory, reports
 
 
+@pytest.mark.extended
 def test_the_local_copy_deletes_only_backups_that_the_remote_copy_has(tmp_path: Path) -> None:
     deployment = LockedDeployment(tmp_path, FOUR_DAYS, (Outage("far", 1.0 * DAY, 2.0 * DAY, DOWN),))
     deployment.live(3.4)
@@ -76,6 +79,7 @@ def test_the_local_copy_deletes_only_backups_that_the_remote_copy_has(tmp_path: 
     assert len(left) <= 1, "once nobody is promised them any more they go"
 
 
+@pytest.mark.extended
 def test_stored_objects_are_locked_and_survive_a_sweep(tmp_path: Path) -> None:
     deployment = LockedDeployment(tmp_path, FOUR_DAYS, ())
     memory, reports = deployment.live(0.5)

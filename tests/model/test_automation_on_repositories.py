@@ -9,6 +9,8 @@ from __future__ import annotations
 from datetime import timedelta
 from pathlib import Path
 
+import pytest
+
 from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.maintainer import maintain
 from backstay.backups.agent.scheduler import Agent
@@ -29,6 +31,7 @@ from tests.support.backups.workers import SequentialWorkers
 DAYS = 3
 
 
+@pytest.mark.extended
 def test_old_backups_are_marked_and_swept_and_the_rest_can_be_restored(tmp_path: Path) -> None:
     one_day = Tier("one-day", Period.parse("2h"), Period.parse("1d"), Period.parse("1h"), Period.parse("2h"))
     deployment, memory = SimulatedDeployment(tmp_path, one_day, ()), RunMemory()
@@ -63,6 +66,7 @@ def test_old_backups_are_marked_and_swept_and_the_rest_can_be_restored(tmp_path:
     assert {each.reached for each in verified.points} == {Level.REBUILT}
 
 
+@pytest.mark.extended
 def test_three_days_with_real_repositories(tmp_path: Path) -> None:
     deployment = SimulatedDeployment(tmp_path)
     world, memory = deployment.world, RunMemory()

@@ -100,6 +100,7 @@ def check_holders(journal: Journal, kind: str) -> None:
         assert ends[first] <= starts[second], f"the holders of the revisions {first} and {second} overlap"
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("seed", few(range(20), 1))
 def test_clients_work_correctly_while_members_fail(seed: int, cluster: FailingCluster, tmp_path: Path) -> None:
@@ -130,6 +131,7 @@ def test_clients_work_correctly_while_members_fail(seed: int, cluster: FailingCl
     check_holders(journal, "campaign")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", few(["cut off", "freeze", "kill"], 1))
 def test_a_holder_is_told_before_another_gets_its_lock_and_one_with_a_choice_keeps_it(
     fault: str, cluster: FailingCluster
@@ -177,6 +179,7 @@ def test_a_write_is_not_sent_again_if_it_may_have_been_applied(cluster: FailingC
         assert found["kvs"][0]["version"] == 1
 
 
+@pytest.mark.extended
 def test_backups_and_the_archive_go_on_when_their_first_endpoint_is_cut_off(
     cluster: FailingCluster, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

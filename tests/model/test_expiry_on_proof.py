@@ -581,6 +581,7 @@ def test_the_last_backup_before_a_loss_that_nobody_accepted_is_never_deleted(set
         assert world.losses.keys() <= {backup.id for backup in world.gaps()}
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize("seed", few(range(30), 1))
 @pytest.mark.parametrize(("set_up", "release"), list(zip(SET_UPS, (*RELEASES, RELEASES[-1]), strict=True)))
 def test_ordinary_life_raises_no_alarm(set_up: str, release: str, seed: int) -> None:
@@ -614,6 +615,7 @@ def test_a_host_that_is_reverted_beside_a_sound_majority_raises_no_alarm(seed: i
     assert any(backup.comparison.outcome is Outcome.REVERTED for backup in world.manifests)
 
 
+@pytest.mark.extended(after=5)
 @pytest.mark.parametrize("seed", few(range(30), 2))
 @pytest.mark.parametrize(("share", "is_quiet"), [(1, True), (0.97, True), (0.5, False)])
 @pytest.mark.parametrize("set_up", ["one host", "three hosts"])

@@ -16,6 +16,7 @@ from tests.support.samples.released_program import source_of
 pytestmark = pytest.mark.timeout(900)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", few(range(40), 2))
 def test_etcd_goes_on_from_every_file(seed: int, newest_peer: Peer, tmp_path: Path) -> None:
     handover = Handover(newest_peer, tmp_path, seed)

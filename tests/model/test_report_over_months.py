@@ -19,6 +19,7 @@ from tests.support.services.s3_stand_in import S3StandIn
 NIGHTS, OUTAGE = 94, (40, 41)
 
 
+@pytest.mark.extended
 def test_94_nights_with_one_outage_show_exactly_that_outage(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], etcd: Etcd
 ) -> None:
@@ -55,6 +56,7 @@ def test_94_nights_with_one_outage_show_exactly_that_outage(
     assert "no backup for" not in (tmp_path / "status.html").read_text(), "the outage is older than the oldest backup"
 
 
+@pytest.mark.extended
 def test_a_year_of_hourly_backups_costs_a_new_host_at_most_100_requests(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -62,6 +62,7 @@ def test_the_last_entry_of_a_backup_is_not_applied_again_for_lack_of_proof(steps
     assert every_purge(peers.peer("3.5.35"), tmp_path, steps).total() > 10
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("kind", few(STRANGERS, 3))
 def test_a_log_of_another_cluster_never_gives_a_mixture(newest_peer: Peer, kind: str, tmp_path: Path) -> None:
     endings = strangers(newest_peer, tmp_path, 0, kind)
@@ -86,6 +87,7 @@ def test_one_short_value_that_two_clusters_share_by_chance_proves_nothing(tmp_pa
     assert all(ending.startswith("refused") for ending in endings), endings
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.parametrize(
     ("version", "seed", "kind"),
     [

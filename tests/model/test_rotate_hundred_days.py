@@ -83,6 +83,7 @@ def _deliver_day(place: Destination, day: int, now: datetime, chance: random.Ran
     return record
 
 
+@pytest.mark.extended(after=13)
 @pytest.mark.parametrize("seed", range(20))
 def test_the_newest_good_backup_is_never_removed_and_a_bad_one_never_counts(seed: int) -> None:
     chance = random.Random(seed)

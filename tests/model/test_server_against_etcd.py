@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.model.server_histories import OUR_ARGUMENTS, REAL_ARGUMENTS, compare_servers
 from tests.support.etcd.etcd_process import StartEtcd
 from tests.support.harness.peers import Peer
@@ -9,6 +11,7 @@ from tests.support.harness.peers import Peer
 HISTORIES = 12
 
 
+@pytest.mark.extended
 def test_random_histories_give_the_same_answers(
     newest_peer: Peer, start_etcd: StartEtcd, start_backstay: StartEtcd
 ) -> None:

@@ -104,6 +104,7 @@ def nightly(hosts: Hosts) -> Hosts:
     return hosts
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("nights", few([6, 30], 1))
 def test_each_night_has_one_backup_and_one_drill_although_a_host_dies(nightly: Hosts, nights: int) -> None:
     for night in range(nights):
@@ -123,6 +124,7 @@ def test_each_night_has_one_backup_and_one_drill_although_a_host_dies(nightly: H
     assert nightly.subjects() == ["No host that backs up etcd is silent any more"]
 
 
+@pytest.mark.extended
 def test_a_host_that_saves_a_plain_copy_while_it_waits_sends_no_alert(nightly: Hosts) -> None:
     file, files = nightly.root / "backstay.toml", nightly.root / "files"
     files.mkdir()
@@ -139,6 +141,7 @@ def test_a_host_that_saves_a_plain_copy_while_it_waits_sends_no_alert(nightly: H
     assert (nightly.saved, nightly.subjects()) == (["cp1"], [])
 
 
+@pytest.mark.extended
 def test_the_others_wait_for_a_claim_but_only_for_as_long_as_a_backup_may_take(nightly: Hosts) -> None:
     nightly.now = nightly.next_night() + timedelta(minutes=5)
     with mock.patch(READ, side_effect=KeyboardInterrupt):
@@ -150,6 +153,7 @@ def test_the_others_wait_for_a_claim_but_only_for_as_long_as_a_backup_may_take(n
     assert nightly.saved == ["cp2"]
 
 
+@pytest.mark.extended
 def test_a_host_that_cannot_read_etcd_delays_nobody(nightly: Hosts) -> None:
     nightly.now = nightly.next_night()
     with mock.patch(READ, side_effect=OSError):
@@ -158,6 +162,7 @@ def test_a_host_that_cannot_read_etcd_delays_nobody(nightly: Hosts) -> None:
     assert nightly.saved == ["cp2"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("outage", ["share", "etcd"])
 def test_an_outage_causes_one_alert_and_its_end_one_more(nightly: Hosts, outage: str) -> None:
     if outage == "etcd":
@@ -172,6 +177,7 @@ def test_an_outage_causes_one_alert_and_its_end_one_more(nightly: Hosts, outage:
     assert nightly.subjects() == ["Backups of etcd work again"]
 
 
+@pytest.mark.extended
 def test_hourly_backups_have_one_drill_a_day(hosts: Hosts) -> None:
     hosts.set_up("--schedule", "0 * * * *", "--timezone", "UTC")
     for _ in range(24):

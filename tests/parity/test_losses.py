@@ -32,6 +32,7 @@ def without_room() -> AbstractContextManager[object]:
     return mock.patch.object(LastBackups, "begin", side_effect=errors.TARGET_FULL.error("the rest is etcd's"))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("disk", [None, "old"])
 def test_a_lost_disk_is_a_break_until_a_person_accepts_it(places: BothPlaces, disk: str | None) -> None:
     places.start_on(disk)
@@ -43,6 +44,7 @@ def test_a_lost_disk_is_a_break_until_a_person_accepts_it(places: BothPlaces, di
     places.expect()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_compacted", [False, True])
 @pytest.mark.parametrize("disk", [None, "old"])
 def test_a_break_ends_when_the_disk_is_back(places: BothPlaces, disk: str | None, is_compacted: bool) -> None:
@@ -59,6 +61,7 @@ def test_a_break_ends_when_the_disk_is_back(places: BothPlaces, disk: str | None
     places.expect(BREAK, held=[3])
 
 
+@pytest.mark.extended
 def test_a_break_ends_although_the_last_saved_value_is_overwritten_and_compacted(places: BothPlaces) -> None:
     places.put([0])
     places.copy_disk("newest")
@@ -132,6 +135,7 @@ def test_a_break_stays_until_the_host_can_remember_that_the_disk_is_back(places:
     places.expect()
 
 
+@pytest.mark.extended
 def test_a_deletion_ends_with_its_own_keys_and_not_with_new_ones(places: BothPlaces) -> None:
     places.delete(range(20))
     places.night()
@@ -215,6 +219,7 @@ def test_only_a_person_ends_the_hold_of_a_person(places: BothPlaces) -> None:
     assert places.held("near") == places.held("files") == {1}
 
 
+@pytest.mark.extended
 def test_a_second_host_does_not_report_an_accepted_break_again(places: BothPlaces) -> None:
     places.admit("cp2")
     places.night("cp2")
@@ -226,6 +231,7 @@ def test_a_second_host_does_not_report_an_accepted_break_again(places: BothPlace
     places.expect()
 
 
+@pytest.mark.extended
 def test_a_break_of_two_hosts_ends_when_each_has_found_its_data(places: BothPlaces) -> None:
     places.admit("cp2")
     places.put([25])
@@ -241,6 +247,7 @@ def test_a_break_of_two_hosts_ends_when_each_has_found_its_data(places: BothPlac
     places.expect()
 
 
+@pytest.mark.extended
 def test_a_hold_that_the_storage_refuses_is_stored_by_the_next_backup(places: BothPlaces) -> None:
     put = LocalStore.put
 
@@ -272,6 +279,7 @@ def test_a_host_that_keeps_no_memory_holds_the_backup_before_a_deletion(places: 
     places.expect(BREAK, held=[1])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("limit", "deleted", "findings"),
     [(50, 20, [UNCOMPARED]), (90, 20, []), (10, 5, [UNCOMPARED])],

@@ -64,6 +64,7 @@ def texts(value: Any) -> Iterator[str]:
         yield str(value)
 
 
+@pytest.mark.extended
 def test_the_prefilter_passes_every_match_of_a_search(values: list[bytes]) -> None:
     decoder, chance = ValueDecoder(Plans(shipped_table(), RELEASE)), random.Random(3)
     objects = [(value, json) for value in values if (json := decoder.decode(value).json) is not None]

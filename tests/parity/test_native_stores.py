@@ -43,6 +43,7 @@ def test_snapshots_of_every_release_are_read_alike_and_without_the_twin(version:
             assert native_hash == python_hash
 
 
+@pytest.mark.extended(after=11)
 @pytest.mark.parametrize("name", [*golden.KILLED, *golden.COMPACTING, *golden.DAMAGED_DIRS, golden.FOREIGN_MINIMAL])
 def test_directories_with_their_logs_are_read_alike(name: str, tmp_path: Path) -> None:
     directory = golden.unpack(name, tmp_path / "data")
@@ -79,6 +80,7 @@ def random_items(chance: random.Random) -> list[tuple[bytes, bytes]]:
     return [(key, chance.randbytes(chance.choice(sizes))) for key in keys]
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.parametrize("seed", range(12))
 def test_the_same_elements_give_the_same_file(seed: int) -> None:
     chance = random.Random(seed)

@@ -13,7 +13,6 @@ import pytest
 
 from backstay.recover.journal_lines import Journal
 from tests.support.harness.peers import Peer
-from tests.support.harness.sampling import also_in_integration
 from tests.support.hosts.kubelet import ControlPlane
 from tests.support.hosts.supervised_hosts import PREFIX, ContainerHost
 
@@ -56,7 +55,7 @@ def as_released(host: ContainerHost) -> None:
     journal.write_text("".join(f"{json.dumps(line)}\n" for line in lines))
 
 
-@pytest.mark.parametrize("end", also_in_integration(ENDS, 1), ids="".join)
+@pytest.mark.parametrize("end", ENDS, ids="".join)
 def test_an_interrupted_recovery_ends_although_the_container_starts(host: ContainerHost, end: tuple[str, str]) -> None:
     step, way_out = end
     interrupt(host, "done", step)
@@ -69,7 +68,6 @@ def test_an_interrupted_recovery_ends_although_the_container_starts(host: Contai
     assert host.served(30) == {b"saved", *([b"later"] if way_out == "--rollback" else [])}
 
 
-@pytest.mark.integration
 def test_a_member_that_might_not_start_again_does_not_stand_by(host: ContainerHost) -> None:
     host.failing.add("docker")
     assert "might not start again" in host.backstay("recover", "--stand-by", "--yes").err
@@ -96,7 +94,6 @@ def test_an_old_journal_of_a_host_without_old_data_is_resumed(host: ContainerHos
     assert host.served(30) == {b"saved"}
 
 
-@pytest.mark.integration
 def test_a_member_is_defragmented_at_the_address_at_which_it_answers(host: ContainerHost) -> None:
     host.stop()
     host.set("advertise-client-urls", "https://etcd.invalid:2379")

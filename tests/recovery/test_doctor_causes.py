@@ -84,7 +84,6 @@ def test_a_cause_is_named_and_its_next_command_loses_nothing(cause: Cause, place
             assert scene.files() == broken
 
 
-@pytest.mark.integration
 def test_thirty_causes_are_named_without_the_log_of_etcd() -> None:
     """Each row is tried with and without the log."""
     rows = (*CAUSES, *causes_of_one.CAUSES)
@@ -235,7 +234,6 @@ def _doctor(plane: object, *words: str) -> dict[str, Any]:
     return said
 
 
-@pytest.mark.integration
 def test_the_next_release_is_asked_before_the_upgrade(place: Path) -> None:
     peer: Peer = peers.peer("3.5.35")
     with Scene(place, peer, flags=("--enable-v2=true",)) as scene:

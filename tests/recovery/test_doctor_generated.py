@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 import backstay
-from tests.support.harness.sampling import also_in_integration, few
+from tests.support.harness.sampling import few
 from tests.support.hosts.supervised_hosts import Host, Printed
 from tests.support.incidents.followed_advice import DOCTOR, Administrator
 from tests.support.incidents.generated_incidents import Incident, closed_urls, generate, generate_with, staged
@@ -58,7 +58,6 @@ with with_systemd(pathlib.Path(os.environ["BACKSTAY_HOST_ROOT"])):
 """
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("incident", few(INCIDENTS, len(EVERY_DAY)), ids=str)
 def test_following_the_advice_does_no_harm(incident: Incident, tmp_path: Path) -> None:
     with staged(incident, tmp_path) as site:
@@ -82,7 +81,7 @@ def test_the_harmful_advice_of_an_earlier_release_is_found(incident: Incident, h
             Administrator(incident, site, released_doctor).follow()
 
 
-@pytest.mark.parametrize("mount_point", also_in_integration(["/var/lib/backstay", "/var/lib/etcd"], 1))
+@pytest.mark.parametrize("mount_point", ["/var/lib/backstay", "/var/lib/etcd"])
 def test_doctor_answers_with_a_hanging_mount_a_silent_peer_and_a_stuck_systemctl(
     mount_point: str, tmp_path: Path
 ) -> None:

@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from tests.support.harness.sampling import also_in_integration
 from tests.support.hosts import supervised_hosts
 from tests.support.hosts.supervised_hosts import Host
 from tests.support.incidents.busy_machine import judged
@@ -112,7 +111,7 @@ CASES = [
 ]
 
 
-@pytest.mark.parametrize("remove", also_in_integration([delete, replace_by_copy, delete_log], 1))
+@pytest.mark.parametrize("remove", [delete, replace_by_copy, delete_log])
 @pytest.mark.parametrize("incident", CASES, ids=str)
 def test_the_advice_saves_what_only_the_process_has(
     incident: Incident, remove: Callable[[Host], None], tmp_path: Path
@@ -225,7 +224,6 @@ def test_the_plan_says_that_a_removed_database_cannot_be_kept(tmp_path: Path) ->
         assert "a rollback will not bring it back" in plan()
 
 
-@pytest.mark.integration
 def test_deleted_files_are_neither_called_kept_nor_rolled_back_to(tmp_path: Path) -> None:
     with staged(CASES[0], tmp_path) as site:
         host, file = site.subject, site.subject.root / "saved.db"

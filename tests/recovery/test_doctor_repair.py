@@ -123,7 +123,7 @@ def test_an_undo_does_not_overwrite_what_somebody_has_changed_since(scene: Scene
     assert scene.files() == renewed
 
 
-@pytest.mark.parametrize("harm", also_in_integration(("other keys", "no start", "a failed step"), 1))
+@pytest.mark.parametrize("harm", ("other keys", "no start", "a failed step"))
 def test_a_repair_that_does_harm_is_undone(harm: str, scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     """The repair stands for a wrong diagnosis of a healthy etcd."""
     scene.plane.kubelet.go_on()
@@ -144,7 +144,6 @@ def test_a_repair_that_does_harm_is_undone(harm: str, scene: Scene, monkeypatch:
     assert Path(outcome["journal"]).with_name("before.db").exists()
 
 
-@pytest.mark.integration
 def test_an_undo_shows_the_writes_that_etcd_will_no_longer_serve(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     scene.stop()
     other = Path(shutil.copytree(scene.data / "member", scene.data / "other/member")).parent
@@ -164,7 +163,6 @@ def test_an_undo_shows_the_writes_that_etcd_will_no_longer_serve(scene: Scene, m
     shutil.rmtree(other)
 
 
-@pytest.mark.integration
 def test_a_compaction_is_never_called_undone(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     scene.plane.kubelet.go_on()
     scene.wait_serving()

@@ -9,8 +9,6 @@ import pytest
 from tests.support.harness.sampling import few
 from tests.support.incidents.elections import elect
 
-pytestmark = pytest.mark.integration
-
 RUNS = 4
 """So many runs follow each other on the same hosts."""
 

@@ -35,13 +35,12 @@ from tests.support.incidents.full_disk import (
 )
 from tests.support.incidents.recoveries import fill, outgrow_the_first_segment
 
-pytestmark = pytest.mark.integration
-
 KEYS = 300
 VERSIONS = [version for version in reversed(peers.VERSIONS) if not version.startswith("3.4.") and version != "3.5.1"]
 REGISTRY, REGISTRY_END = b"/registry/", b"/registry0"
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("version", peers.each_release(VERSIONS))
 def test_a_full_disk_and_a_damaged_database_are_named_and_survived(version: str, tmp_path: Path) -> None:
     peer, root = peers.peer(version), tmp_path / "host"

@@ -56,7 +56,6 @@ def back_up(host: ProtectedHost) -> None:
     assert host.run("backup", "near", "--with-companions", "kubeadm") == 0
 
 
-@pytest.mark.integration
 def test_one_host_gets_the_key_from_any_backup_or_stops_nothing(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

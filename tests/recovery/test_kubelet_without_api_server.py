@@ -11,8 +11,6 @@ from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import ControlPlane
 from tests.support.hosts.supervised_hosts import PREFIX, PodHost
 
-pytestmark = pytest.mark.integration
-
 
 @pytest.fixture
 def host(newest_peer: Peer, tmp_path: Path) -> Iterator[PodHost]:

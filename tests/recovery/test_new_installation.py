@@ -81,7 +81,6 @@ def test_a_person_answers_once_gets_the_keys_with_the_data_and_can_go_back(host:
     assert (read_files(plane.root), count_keys(plane)) == (new_files, 1)
 
 
-@pytest.mark.integration
 def test_a_script_leaves_the_keys_and_the_command_of_doctor_brings_them_without_an_identity(
     host: ProtectedHost,
 ) -> None:

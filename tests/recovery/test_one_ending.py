@@ -17,7 +17,6 @@ from tests.support.hosts.laptop import Laptop
 from tests.support.incidents.recoveries import fill
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("has_hosts", [False, True], ids=["at the host", "with --hosts"])
 def test_failure_rollback_success_and_a_closed_terminal_are_all_in_the_report(
     has_hosts: bool, newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]

@@ -47,7 +47,6 @@ def follow_doctor(pods: EmptyDirStatefulSet, cause: str) -> tuple[int, dict[str,
     return pods.run(*shlex.split(answer["next_command"])[1:], "--yes")
 
 
-@pytest.mark.integration
 def test_a_member_whose_data_went_with_its_pod_is_replaced_by_the_printed_command(pods: EmptyDirStatefulSet) -> None:
     spec = copy.deepcopy(pods.spec)
     pods.lose(1)

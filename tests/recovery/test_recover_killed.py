@@ -66,7 +66,6 @@ def test_a_recovery_killed_after_a_step_can_be_finished_and_taken_back(
     assert_as_before(broken)
 
 
-@pytest.mark.integration
 def test_a_recovery_killed_before_a_step_is_done_can_be_taken_back(broken: BrokenControlPlane, tmp_path: Path) -> None:
     """Every state in the middle: the files are copied at each line while a whole recovery runs; a kill leaves just these."""
     plane = broken.plane
@@ -100,7 +99,6 @@ def restart_without_data(broken: BrokenControlPlane) -> None:
     plane.wait_ready()
 
 
-@pytest.mark.integration
 def test_resume_neither_stops_nor_replaces_an_etcd_that_is_in_use_again(broken: BrokenControlPlane) -> None:
     plane, recovery = broken.plane, recovery_on(LocalHost(broken.plane.root))
     restart_without_data(broken)
@@ -117,7 +115,6 @@ def test_resume_neither_stops_nor_replaces_an_etcd_that_is_in_use_again(broken: 
     stop(plane)
 
 
-@pytest.mark.integration
 def test_resume_replaces_a_cluster_that_has_only_what_an_api_server_writes(broken: BrokenControlPlane) -> None:
     restart_without_data(broken)
     with broken.plane.client() as client:
@@ -159,6 +156,5 @@ def files(directory: Path) -> dict[str, tuple[int, int, str]]:
     return found
 
 
-@pytest.mark.integration
 def test_only_one_of_two_concurrently_planned_recoveries_runs(broken: BrokenControlPlane) -> None:
     contend(broken, random.Random(1), pairs=1)

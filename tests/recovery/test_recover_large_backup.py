@@ -57,7 +57,6 @@ def has_started_second_etcd(report: Any) -> bool:
     return Path(report["journal"]).with_name("quarantine.log").exists()
 
 
-@pytest.mark.integration
 def test_the_plan_says_what_it_would_say_after_reading_the_backup(
     host: ProtectedHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -99,7 +98,6 @@ def test_the_plan_says_what_it_would_say_after_reading_the_backup(
     assert host.json("hold", "list", "near") == []
 
 
-@pytest.mark.integration
 def test_damage_that_shows_after_the_confirmation_leads_to_a_new_plan(host: ProtectedHost) -> None:
     before = served(host.plane)
     with host.plane.client() as client:
@@ -126,7 +124,6 @@ def keep_changes(host: ProtectedHost) -> None:
     host.run("run", "--now")
 
 
-@pytest.mark.integration
 def test_the_end_of_the_archive_is_planned_without_the_records_of_its_backup(
     host: ProtectedHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -156,7 +153,6 @@ def test_the_end_of_the_archive_is_planned_without_the_records_of_its_backup(
     assert served(host.plane) == before
 
 
-@pytest.mark.integration
 def test_a_mass_deletion_in_an_unread_archive_is_noticed(host: ProtectedHost, monkeypatch: pytest.MonkeyPatch) -> None:
     keep_changes(host)
     with host.plane.client() as client:
@@ -192,7 +188,6 @@ def test_a_resume_needs_no_repository(
     assert served(host.plane) == before
 
 
-@pytest.mark.integration
 def test_a_backup_is_read_if_the_member_has_later_writes(host: ProtectedHost) -> None:
     with host.plane.client() as client:
         client.kv.delete_range(b"/", range_end=b"0")
@@ -201,7 +196,6 @@ def test_a_backup_is_read_if_the_member_has_later_writes(host: ProtectedHost) ->
     assert plan["sources"][0]["lost_revisions"] == 1
 
 
-@pytest.mark.integration
 def test_a_database_without_a_log_is_not_taken_for_empty(host: ProtectedHost) -> None:
     fill(host.plane, 30)
     host.plane.kubelet.pause()
@@ -210,7 +204,6 @@ def test_a_database_without_a_log_is_not_taken_for_empty(host: ProtectedHost) ->
     assert not host.plan("--from", "near")["is_built"]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("is_file", [False, True], ids=["repository", "file"])
 def test_the_data_is_built_before_the_answer_and_no_leaves_nothing(
     host: ProtectedHost, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, is_file: bool

@@ -23,8 +23,6 @@ from tests.support.hosts.service_manager import UNIT, Units
 from tests.support.incidents.recoveries import break_database, fill, plan_on, recover, recovery_on, save
 from tests.support.samples import golden
 
-pytestmark = pytest.mark.integration
-
 
 class MountedHost(LocalHost):
     """A host whose data directory is a file system of its own."""
@@ -34,6 +32,7 @@ class MountedHost(LocalHost):
         return replace(found, mount_point=str(self.path(DATA))) if found is not None else None
 
 
+@pytest.mark.integration
 def test_a_systemd_etcd_is_stopped_restored_sealed_and_started(newest_peer: Peer, tmp_path: Path) -> None:
     """Its environment file names another member, which is gone."""
     root = tmp_path / "host"
@@ -192,7 +191,6 @@ def _stop_here(*arguments: object) -> None:
     raise StopHere
 
 
-@pytest.mark.integration
 def test_other_files_in_the_data_directory_stay_through_a_recovery_and_its_rollback(
     newest_peer: Peer, tmp_path: Path
 ) -> None:

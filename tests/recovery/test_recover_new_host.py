@@ -24,8 +24,6 @@ from tests.support.hosts.kubelet import MEMBER_NAME, PKI, ControlPlane
 from tests.support.incidents.followed_advice import SKIPPED
 from tests.support.incidents.recoveries import fill
 
-pytestmark = pytest.mark.integration
-
 KEYS = 30
 CURRENT = "/var/lib/kubelet/pki/kubelet-client-current.pem"
 SETTINGS = "/var/lib/kubelet/kubeadm-flags.env"
@@ -38,6 +36,7 @@ def files_of(plane: ControlPlane) -> dict[Path, tuple[bytes, int]]:
     }
 
 
+@pytest.mark.integration
 def test_the_kit_and_the_address_bring_a_lost_host_back(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

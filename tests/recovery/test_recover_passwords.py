@@ -16,8 +16,6 @@ from tests.support.harness import peers
 from tests.support.hosts.three_hosts import Hosts, accepts, command, joining, quickly, recover, refused
 from tests.support.incidents.recoveries import fill
 
-pytestmark = pytest.mark.integration
-
 KEYS = 20
 PASSWORD = "canary-of-root"
 ROOT = ("--user", f"root:{PASSWORD}")

@@ -101,7 +101,6 @@ def everything_lost(hosts: Hosts, snapshot: Path) -> None:
     assert hosts.same_everywhere().revision >= founded["revision_after"]
 
 
-@pytest.mark.integration
 def test_a_host_whose_recovery_was_overtaken_joins_the_other_cluster(newest_peer: Peer, tmp_path: Path) -> None:
     """While the recovery of cp1 is interrupted, somebody takes cp1 for lost, and recovers the cluster on cp3."""
     with Hosts(tmp_path, newest_peer) as hosts:
@@ -137,7 +136,6 @@ def delay_answers(monkeypatch: pytest.MonkeyPatch) -> set[object]:
     return places
 
 
-@pytest.mark.integration
 def test_a_join_outlasts_one_slow_answer_to_each_request(
     newest_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -195,7 +193,6 @@ def test_a_learner_that_somebody_removes_is_not_waited_for(
         assert hosts.voters() == ["cp1", "cp2", "cp3"]
 
 
-@pytest.mark.integration
 def test_the_surviving_state_of_a_member_is_read_from_its_line(newest_peer: Peer) -> None:
     line = "cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=standing-by"
     assert str(parse_survivor(line)) == line

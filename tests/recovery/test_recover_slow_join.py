@@ -29,8 +29,6 @@ from tests.support.hosts.service_manager import UNIT, ImpatientUnits
 from tests.support.hosts.three_hosts import recover
 from tests.support.incidents.recoveries import recovery_on
 
-pytestmark = pytest.mark.integration
-
 LIMIT_SECONDS = 10.0
 """For kubeadm's four minutes. Enough for an etcd that starts with its data, also while other tests run."""
 COPIES_SECONDS = 30.0

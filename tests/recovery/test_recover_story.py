@@ -21,13 +21,12 @@ from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import MEMBER_NAME, ControlPlane
 from tests.support.incidents.recoveries import break_database, break_log, fill, plan_on, recover, recovery_on, save
 
-pytestmark = pytest.mark.integration
-
 KEYS = 2000
 OF_KUBEADM = [version for version in reversed(peers.VERSIONS) if not version.startswith("3.4.")]
 """No supported release of kubeadm runs etcd 3.4."""
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("version", peers.each_release(OF_KUBEADM))
 def test_a_dead_control_plane_is_recovered_and_the_loss_is_reported(
     version: str, newest_peer: Peer, tmp_path: Path

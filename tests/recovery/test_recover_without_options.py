@@ -81,7 +81,6 @@ def test_no_acknowledged_write_is_lost_with_a_destroyed_database(
         assert host.json("hold", "list", "near", "--ended") == []
 
 
-@pytest.mark.integration
 def test_a_second_recovery_neither_undoes_the_first_nor_repeats_its_revisions(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -111,7 +110,6 @@ def test_a_second_recovery_neither_undoes_the_first_nor_repeats_its_revisions(
             assert client.maintenance.status().header.revision > seen
 
 
-@pytest.mark.integration
 def test_the_empty_cluster_and_its_backup_are_replaced_by_the_directory_that_was_moved_aside(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -248,7 +246,6 @@ def test_the_member_with_the_longest_log_rolls_the_backup_forward(newest_peer: P
         assert served(hosts["cp2"]) == acknowledged
 
 
-@pytest.mark.integration
 def test_a_confirmed_recovery_outlives_its_terminal(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -324,7 +321,6 @@ def test_a_rollback_brings_back_the_hold_that_its_recovery_has_released(
         assert [hold["points"] for hold in host.json("hold", "list", "near")] == [[recovered, good]]
 
 
-@pytest.mark.integration
 def test_a_suspicion_stops_no_recovery_and_the_report_says_what_a_recovery_has_discarded(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

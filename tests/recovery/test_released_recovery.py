@@ -12,7 +12,6 @@ import pytest
 from backstay.host import LocalHost
 from backstay.recover.journal import DIRECTORY
 from tests.support.harness.peers import Peer
-from tests.support.harness.sampling import also_in_integration
 from tests.support.hosts.kubelet import ControlPlane
 from tests.support.hosts.laptop import Laptop
 from tests.support.hosts.three_hosts import Hosts, killed, recover
@@ -62,7 +61,7 @@ def kill_release(source: Path, plane: ControlPlane, *words: str | Path, in_step:
         killed(plane, *words, after=f'"step":"{in_step}"')
 
 
-@pytest.mark.parametrize("release", also_in_integration(RELEASES, 2))
+@pytest.mark.parametrize("release", RELEASES)
 def test_a_release_is_killed_while_it_exchanges_the_data(release: str, newest_peer: Peer, tmp_path: Path) -> None:
     source = source_of(release, tmp_path)
     with ControlPlane(tmp_path / "host", newest_peer) as plane:
@@ -94,7 +93,7 @@ def test_a_release_is_killed_while_it_stands_by_and_while_it_joins(
         hosts.same_everywhere()
 
 
-@pytest.mark.parametrize("release", also_in_integration(WITH_HOSTS, 1))
+@pytest.mark.parametrize("release", WITH_HOSTS)
 @pytest.mark.parametrize("way_out", ["--resume", "--rollback"])
 def test_a_release_is_killed_while_it_recovers_all_hosts(
     release: str, way_out: str, newest_peer: Peer, tmp_path: Path

@@ -10,12 +10,11 @@ import pytest
 from tests.support.incidents.followed_advice import DOCTOR
 from tests.support.incidents.generated_incidents import Incident, staged
 
-pytestmark = pytest.mark.integration
-
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "recover" / "repair-994594d4.jsonl"
 CLIENT_PORT, PEER_PORT = ":31942", ":19201"
 
 
+@pytest.mark.integration
 def test_the_repair_of_a_release_is_undone(tmp_path: Path) -> None:
     with staged(Incident("unit", 1, "3.5.1"), tmp_path) as site:
         host, ports = site.subject, site.subject.plane.ports

@@ -173,7 +173,6 @@ def test_a_recovery_waits_for_an_etcd_that_restarts(pods: SimulatedStatefulSet, 
     assert_whole(pods, "saved")
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
 def test_a_pod_that_does_not_start_shows_the_last_error_of_etcd(pods: SimulatedStatefulSet) -> None:
     with pods.crashed():
@@ -196,12 +195,10 @@ def test_the_pods_that_serve_show_that_a_silent_one_was_removed() -> None:
         assert with_removal(silent, [serving, silent]).cause == cause
 
 
-@pytest.mark.integration
 def test_checks_that_do_not_apply_to_pods_are_refused() -> None:
     assert run(["doctor", "--statefulset", "shop/etcd", "--only", "kubelet"], {}) == 2
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
 def test_replicas_that_somebody_has_added_meanwhile_stay(pods: SimulatedStatefulSet) -> None:
     with ApiServer(read_access({}, file=pods.place / "kubeconfig"), {}) as api:
@@ -242,7 +239,6 @@ def test_doctor_does_not_scale_up_onto_empty_volumes(pods: SimulatedStatefulSet)
     assert_whole(pods, "saved", "later")
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("pods", [{"replicas": 1}], indirect=True)
 def test_without_an_image_doctor_answers_from_the_status_and_the_log(pods: SimulatedStatefulSet) -> None:
     pods.image_option = []

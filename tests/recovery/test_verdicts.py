@@ -405,7 +405,6 @@ def test_silent_members_are_started_and_nothing_is_restored(hosts: Hosts, ssh: O
 
 
 @pytest.mark.parametrize("hosts", [1], indirect=True)
-@pytest.mark.integration
 def test_a_single_member_is_recovered_from_its_log(hosts: Hosts) -> None:
     damage(hosts, "cp1")
     assert OnHost(hosts["cp1"]).look() == Look("database-damaged", "recover", "bootstrap cp1")
@@ -601,7 +600,6 @@ def test_pods_that_differ_are_a_choice(pods: SimulatedStatefulSet) -> None:
     assert InPods(pods).look() == Look("members-diverged", "recover", "source-unclear")
 
 
-@pytest.mark.integration
 def test_a_pod_that_is_ahead_is_a_choice(pods: SimulatedStatefulSet) -> None:
     with pods.crashed():
         disks = copy_disks(pods.place, pods.data(0), pods.data(1))

@@ -107,6 +107,7 @@ def test_s3_keeps_the_contract(new_s3: Callable[[], BlobStore]) -> None:
     check_blob_store(new_s3)
 
 
+@pytest.mark.extended
 def test_azure_keeps_the_contract(new_azure: Callable[[], BlobStore]) -> None:
     check_blob_store(new_azure)
 
@@ -448,6 +449,7 @@ def test_a_server_that_hangs_up_is_unreachable_and_the_next_call_connects_again(
     store.close()
 
 
+@pytest.mark.extended
 def test_a_truncated_answer_is_not_taken_for_the_whole(s3_server: S3Server) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
 

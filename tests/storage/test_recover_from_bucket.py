@@ -7,6 +7,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pyrage
+import pytest
 
 from backstay.backups.deploy.environment import environment_file
 from backstay.blobs import open_store, parse_location
@@ -17,6 +18,7 @@ from tests.support.services.blob_servers import S3Server
 __all__ = ["host", "past"]
 
 
+@pytest.mark.extended
 def test_plain_copies_in_a_bucket_are_read_with_the_credentials_of_the_units(host: Host, tmp_path: Path) -> None:
     host.has_directory("crashed", is_damaged=True)
     (tmp_path / "s3").mkdir()

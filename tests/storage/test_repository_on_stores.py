@@ -84,6 +84,7 @@ def sftp(directory: Path) -> Iterator[BlobStore]:
             yield store
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("opened", [memory, local, wrapped, s3, azure, gcs, sftp], ids=lambda opened: opened.__name__)
 def test_backups_round_trip_through_every_store(
     opened: Callable[[Path], object], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -118,6 +119,7 @@ def test_backups_round_trip_through_every_store(
         assert [repo.elements(point) for point in repo.catalogue().points] == wanted
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("opened", [memory, local, wrapped, s3, azure, gcs, sftp], ids=lambda opened: opened.__name__)
 def test_points_are_marked_merged_and_swept_in_any_store(opened: Callable[[Path], object], tmp_path: Path) -> None:
     with opened(tmp_path) as store:  # type: ignore[attr-defined]

@@ -94,6 +94,7 @@ def add_older_batches(storage: Storage) -> None:
             store.put(object_names.batch(newest._replace(number=0, second=second), "0" * 64), b"older")
 
 
+@pytest.mark.extended
 def test_the_requests_of_a_run_do_not_grow_with_the_week(
     storage: Storage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

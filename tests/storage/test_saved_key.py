@@ -94,6 +94,7 @@ def assert_not_read(status: int, said: str, cause: str) -> None:
     assert not [claim for claim in ("up to date", "there is no backup", "Nothing is wrong") if claim in said]
 
 
+@pytest.mark.extended(after=14)
 @pytest.mark.parametrize("line", COMMANDS)
 def test_a_command_uses_the_saved_key(host: Host, line: str, tmp_path: Path) -> None:
     host.save_key()
@@ -112,6 +113,7 @@ def test_a_key_in_the_shell_replaces_the_saved_one(host: Host) -> None:
     assert host.type("list far", **host.server.environment)[0] == 0
 
 
+@pytest.mark.extended(after=5)
 @pytest.mark.parametrize("line", COMMANDS)
 def test_a_command_says_that_the_server_is_down(
     stopped: Host, line: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

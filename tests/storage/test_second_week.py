@@ -77,6 +77,7 @@ def bucket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield f"s3://backups/etcd?endpoint={minio.endpoint}"
 
 
+@pytest.mark.extended
 def test_no_job_of_the_second_week_fails_or_sends_an_alert(
     tmp_path: Path, bucket: str, newest_peer: peers.Peer, start_etcd: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

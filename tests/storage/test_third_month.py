@@ -114,6 +114,7 @@ def count_backups(provider: Provider) -> int:
         return len(store.list(object_names.MANIFESTS))
 
 
+@pytest.mark.extended
 @pytest.mark.timeout(1800)
 def test_a_colleague_leaves_the_backups_move_and_a_successor_recovers_with_the_new_kit(
     tmp_path: Path, providers: tuple[Provider, Provider], newest_peer: peers.Peer
@@ -184,6 +185,7 @@ def test_a_colleague_leaves_the_backups_move_and_a_successor_recovers_with_the_n
     assert not alerts
 
 
+@pytest.mark.extended
 def test_each_storage_has_its_own_credentials(
     tmp_path: Path, providers: tuple[Provider, Provider], etcd: Any, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -211,6 +213,7 @@ def test_each_storage_has_its_own_credentials(
     cli.json("backup", **host)
 
 
+@pytest.mark.extended
 def test_in_a_locked_bucket_the_new_keys_are_locked_too_and_the_command_says_what_the_old_ones_keep(
     tmp_path: Path, providers: tuple[Provider, Provider], capsys: pytest.CaptureFixture[str]
 ) -> None:

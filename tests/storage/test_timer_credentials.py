@@ -54,6 +54,7 @@ def host(
     return Host(tmp_path, server, etcd, capsys)
 
 
+@pytest.mark.extended
 def test_init_saves_the_key_and_a_second_bucket_needs_none(host: Host, server: S3Server) -> None:
     host.type(f"config init --to {host.bucket} --dry-run", **server.environment)
     assert not host.variables.exists()
@@ -70,6 +71,7 @@ def test_add_extends_the_file_before_the_timer_needs_it(host: Host, server: S3Se
     assert host.variables.read_text().startswith("BACKSTAY_SMTP_USER=ops\n")
 
 
+@pytest.mark.extended
 def test_a_bucket_that_refuses_the_saved_key_gets_its_own(host: Host, server: S3Server) -> None:
     saved = "AWS_ACCESS_KEY_ID=other\nAWS_SECRET_ACCESS_KEY=other\nAWS_EC2_METADATA_DISABLED=true\n"
     host.save(saved)
@@ -86,6 +88,7 @@ def test_a_trial_gives_its_key_to_no_real_backups_that_run_without_systemd(host:
     assert not host.variables.exists()
 
 
+@pytest.mark.extended
 def test_without_root_the_next_command_passes_the_key_through_sudo(
     host: Host, server: S3Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:

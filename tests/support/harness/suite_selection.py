@@ -18,11 +18,12 @@ import pytest
 from tests.support.harness import peers
 from tools.suites import (
     BY_FOLDER,
-    EXTENDED,
+    INTEGRATION,
     MAIN_SUITES,
     SLOW,
     SOAK,
     SUITES,
+    TEST,
     Suite,
     folders_to_search,
     may_have_tests,
@@ -101,6 +102,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         _limit_time(item, max(own.limit_seconds, (suite or own).limit_seconds))
     if suite is SOAK:
         selected = _cases_of_soak(selected, config)
+    elif suite is INTEGRATION:  # the manual's files take longest, so they must not start last
+        selected.sort(key=lambda item: folder_of(item.path, config) != "docs")
     items[:] = selected
     config.hook.pytest_deselected(items=deselected)
     config.stash[COUNTS] = {"": len(selected), **Counter(item.stash[OWN_SUITE].name for item in deselected)}
@@ -126,12 +129,13 @@ def _suites_of(item: pytest.Item, cases_in_ci: Counter[str]) -> tuple[Suite, ...
     if item.get_closest_marker("slow") and SLOW not in item.path.read_text("utf-8"):
         raise pytest.UsageError(f"{item.nodeid} is in no suite: write {SLOW} in its own file")
     markers = {marker.name for marker in item.iter_markers()}
-    suites = suites_of(folder, markers)
-    function = item.nodeid.partition("[")[0]
-    if suites == (EXTENDED,) and cases_in_ci[function] < item.get_closest_marker("extended").kwargs.get("after", 0):
-        cases_in_ci[function] += 1
-        return suites_of(folder, markers - {"extended"})
-    return suites
+    if extended := item.get_closest_marker("extended"):
+        function = item.nodeid.partition("[")[0]
+        unmarked = suites_of(folder, markers - {"extended"})
+        if unmarked[0] in (TEST, INTEGRATION) and cases_in_ci[function] < extended.kwargs.get("after", 0):
+            cases_in_ci[function] += 1
+            return unmarked
+    return suites_of(folder, markers)
 
 
 def _is_sampled(item: pytest.Item) -> bool:

@@ -83,6 +83,7 @@ def test_fips_and_dual_stack_give_the_addresses_that_botocore_has(
     assert AwsCredentials(KEYS | variables, SteppingClock(), region=region).address_at_aws(service) == expected
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("variable", "text"),

@@ -70,6 +70,7 @@ def numbers_on(body: str) -> list[tuple[str, int]]:
     return list(dict.fromkeys((html.unescape(target), int(number.replace(",", ""))) for target, number in found))
 
 
+@pytest.mark.extended(after=8)
 @pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES)
 def test_a_number_is_the_length_of_its_list(page: str, console: ConsoleClient, sample: Sample) -> None:
@@ -93,6 +94,7 @@ def test_a_net_difference_is_no_link(console: ConsoleClient) -> None:
     assert "The number of keys fell by" in text_of(body) and not numbers_on(body)
 
 
+@pytest.mark.extended(after=4)
 @pytest.mark.slow
 @pytest.mark.parametrize("page", [page for page in PAGES if "changes" in page])
 def test_the_printed_command_has_the_same_numbers(

@@ -65,6 +65,7 @@ def test_a_deleted_namespace_is_two_clicks_away(console: ConsoleClient) -> None:
     assert "All objects in production" in text_of(console.get(before).body)
 
 
+@pytest.mark.extended
 def test_every_link_of_the_pages_works_and_every_command_parses(console: ConsoleClient) -> None:
     seen: set[str] = {"/prod"}
     waiting = ["/prod", "/prod/changes", "/prod/keys", "/prod/objects?kind=deployments.apps&ns=staging"]

@@ -147,6 +147,7 @@ def test_a_list_of_a_million_numbers_is_linear() -> None:
     assert found.json is not None and len(found.json["spec"]["podCIDRs"]) == 100_000
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_every_message_of_the_table_may_be_claimed_as_a_kind() -> None:
     for name in shipped_table().names():

@@ -39,6 +39,7 @@ def by_calendar(times: list[datetime]) -> set[datetime]:
     return kept if len({time.astimezone(ZONE).month for time in times}) >= 6 else kept | {times[0]}
 
 
+@pytest.mark.extended(after=2)
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_pruning_each_night_keeps_what_the_calendar_says_and_for_as_long_as_predicted(seed: int) -> None:

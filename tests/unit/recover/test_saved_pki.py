@@ -110,6 +110,7 @@ class CopyingDisk(CountingDisk):
             self._copy()
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_kill_at_any_step_loses_no_key_file(tmp_path: Path) -> None:
     root, clock = tmp_path / "host", SystemClock()

@@ -97,6 +97,7 @@ def failing(act: Act, *, acts_first: bool) -> Act:
     return fail
 
 
+@pytest.mark.extended(after=3)
 @pytest.mark.slow
 @pytest.mark.parametrize("acts_first", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize("step", STEPS)

@@ -259,6 +259,7 @@ def test_transactions_are_as_deep_as_operations_allow() -> None:
     assert isinstance(too_deep, tuple) and too_deep[0] == 13
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_deep_transaction_is_refused_before_the_one_thread_copies_its_levels(monkeypatch: pytest.MonkeyPatch) -> None:
     put = rpc.RequestOp(request_put=rpc.PutRequest(key=b"k", value=bytes(900)))

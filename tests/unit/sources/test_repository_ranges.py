@@ -49,6 +49,7 @@ def change(cluster: Cluster, chance: random.Random, count: int) -> None:
             cluster.write([(key, chance.randbytes(40)) for key in keys])
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", few(range(40), 4))
 def test_ranges_equal_the_whole_in_backups_and_between_them(

@@ -49,6 +49,7 @@ def test_a_store_is_there_and_gone_without_a_trace(in_process: bool) -> None:
     assert not place.exists()
 
 
+@pytest.mark.extended(after=1)
 @pytest.mark.slow
 @pytest.mark.parametrize("in_process", [False, True])
 def test_a_restart_keeps_the_port_and_the_data(in_process: bool) -> None:

@@ -69,7 +69,7 @@ def test_a_suite_has_its_command_and_something_runs_it(suite: Suite) -> None:
         ("compat", {"extended"}, (EXTENDED,)),
         ("compat", {"extended", "soak"}, (SOAK,)),
         ("compat", {"older_etcd"}, (SOAK,)),
-        ("formats", {"older_etcd"}, (INTEGRATION,)),
+        ("formats", {"older_etcd"}, (EXTENDED,)),
         ("formats", {"soak"}, (SOAK,)),
         ("recovery", set(), (RECOVERY,)),
         ("recovery", {"integration"}, (RECOVERY, INTEGRATION)),

@@ -403,12 +403,14 @@ def test_the_verdict_ends_guards_and_tells_the_truth_in_every_state(size: int) -
     )
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_verdict_holds_under_rarer_conditions() -> None:
     faults = [f"{world}: {fault}" for world in rare_worlds() for fault in faults_of(world)]
     assert not faults, f"{len(faults)} faults, such as:\n" + "\n".join(faults[:: 1 + len(faults) // 25])
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_the_model_produces_every_verdict_and_runs_every_statement(monkeypatch: pytest.MonkeyPatch) -> None:
     unseen, everything = set(typing.get_args(verdicts.Verdict)), [*rare_worlds(), *worlds(1)]

@@ -110,6 +110,7 @@ def healthy_week(step: int) -> list[dict[str, str]]:
     ]
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 def test_a_dead_timer_fires_ten_minutes_after_its_deadline_and_a_healthy_week_is_quiet(tmp_path: Path) -> None:
     fired = {"exp_labels": {"cluster": "prod", "role": "agent", "severity": "critical"}}

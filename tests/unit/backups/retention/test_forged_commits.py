@@ -91,6 +91,7 @@ def revoke(repo: MaintainedRepository, key: SigningKey, since: dict[str, int]) -
     put_trust(repository, repo.root, now=repo.now, writers=[revoked if each is own else each for each in writers])
 
 
+@pytest.mark.extended(after=19)
 @pytest.mark.slow
 @pytest.mark.parametrize("who", ["host", "host without a policy", "maintainer", "revoked"])
 @pytest.mark.parametrize("kind", KINDS)

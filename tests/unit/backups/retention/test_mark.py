@@ -229,6 +229,7 @@ POLICIES = st.builds(
 )
 
 
+@pytest.mark.extended
 @pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(

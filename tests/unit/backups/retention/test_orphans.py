@@ -14,6 +14,7 @@ from tests.support.backups.maintained_repository import MaintainedRepository
 from tests.support.backups.sample_repository import small_history
 
 
+@pytest.mark.extended(after=6)
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_a_failure_stands_until_the_check_that_failed_has_passed(seed: int, tmp_path: Path) -> None:

@@ -31,6 +31,7 @@ def prune(repo: MaintainedRepository) -> None:
     sweep(repository, repo.writer, clock=repo.clock, policies=[ClusterPolicy(POLICY)])
 
 
+@pytest.mark.extended
 def test_no_backup_from_before_a_restore_outlives_the_policy(tmp_path: Path) -> None:
     """Only the first backup after a restore names the history that it continues, and that backup is deleted within days."""
     repo, cluster = MaintainedRepository(spill=tmp_path), small_history()
