@@ -55,7 +55,7 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
         )
     raise errors.POINT_NOT_FOUND.error(
         f"no backup contains the key `{name}`",
-        next_step=advice("check the name of the key: `backstay keys REPO` lists the keys of the newest backup"),
+        next_step=advice("check the name of the key: `backstay keys REPO` lists the keys of the newest saved state"),
     )
 
 

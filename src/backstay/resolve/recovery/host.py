@@ -302,8 +302,7 @@ class RecoveryHost:
             "--encryption-config": str(host.etcd.store_keys or ""),
         }
         return advice(
-            "to bring deleted keys back from the last backup, run `backstay restore-keys {} --prefix {} {}`, which lists them "
-            "and asks. If a key was deleted before that backup, add --at before-delete:KEY. Or, ",
+            "to restore deleted keys, run `backstay restore-keys {} --prefix {} {}`, which lists them and asks. Or, ",
             places.repositories[0],
             "",
             arguments(fragment("{} {}", Command(flag), value) for flag, value in flags.items() if value),
