@@ -221,6 +221,24 @@ def test_three_hosts_find_a_revert(machine: RevertedEtcd, with_state: bool, is_l
     machine.require_reported_loss()
 
 
+def test_three_hosts_send_no_alert_about_gaps_lost_spools_or_one_reverted_host(machine: RevertedEtcd) -> None:
+    """The other members of a real cluster bring the etcd of a reverted host up to date, so only its state goes back."""
+    machine.set_up(THREE)
+    machine.save_orders()
+    machine.revert_state("cp3")
+    for night in range(4):
+        for compacts in (False, True, False):
+            machine.write("/orders/", 3)
+            if compacts:
+                machine.compact()
+            machine.run_timers()
+        for batches in machine.hosts.root.glob("cp*/*/archive-etcd/runs") if night % 2 else ():
+            shutil.rmtree(batches)
+        machine.require_archive_continues()
+        machine.hosts.wait(hours=23, minutes=52)
+    assert (machine.subjects(), machine.holds(), len(machine.lineages())) == ([], [], 1)
+
+
 @contextmanager
 def archive_service(machine: RevertedEtcd) -> Iterator[None]:
     """Run the service during the block, and then until the repository contains etcd's newest revision."""
