@@ -199,6 +199,7 @@ def _delete_and_compact(life: Installation) -> None:
 def recover_earlier_state(life: Installation) -> None:
     """The user deliberately goes back by a few minutes, and so gives up changes that are archived."""
     life.let_client_write()
+    saved = life.site.now  # the time that the user wants may select either of the next two runs
     life.user.let_timers_fire(2, 2)
     wanted = life.site.now
     for _ in range(2):
@@ -206,7 +207,7 @@ def recover_earlier_state(life: Installation) -> None:
         life.user.let_timers_fire(2)
     user = life.user
     command = f"backstay recover --hosts {user.hosts}" if life.setup.hosts > 1 else "sudo backstay recover"
-    with life.client.disaster(allowed_since=wanted - timedelta(minutes=2)):
+    with life.client.disaster(allowed_since=saved):
         user.type(f"{command} --at {wanted - timedelta(seconds=1):%Y-%m-%dT%H:%M:%SZ}", with_credentials=True)
         life.require_objects()
     life.let_client_write()
