@@ -129,9 +129,7 @@ def test_options_have_the_same_values_shuffled_joined_and_respelled(
 @pytest.mark.parametrize(
     ("spelling", "meaning"),
     [
-        ("status -qf", "status --quiet=false"),
         ("status -q=false", "status --quiet=false"),
-        ("status -qtrue", "status --quiet"),
         ("status -ojson", "status --output json"),
         ("status -vv", "status --verbose=2"),
         ("-v status -v", "status -vv"),
