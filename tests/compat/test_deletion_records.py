@@ -322,8 +322,9 @@ def test_history_and_the_console_read_all_kept_days_and_name_the_period(hosts: T
         shown = "".join(follow(console, html.unescape(link)) for link in links)
         assert set(re.findall(r"colour: +(\w+)", shown)) >= {"red", "green", "blue", "black"}
         assert "This object is gone" in follow(console, "/etcd/object/configmaps/production/brief")
-        assert re.search(r"Deleted: \S+ ?\S*brief", follow(console, "/etcd/changes?search=1"))
-        assert "Search all kept days" in follow(console, "/etcd/changes")
+        assert "ConfigMap brief 1" in follow(console, "/etcd/changes")
+        assert "Search all kept days" in follow(console, "/etcd/changes?to=live")
+        assert re.search(r"Deleted: \S+ ?\S*brief", follow(console, "/etcd/changes?to=live&search=1"))
 
 
 @pytest.mark.extended

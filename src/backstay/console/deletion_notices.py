@@ -13,7 +13,7 @@ from backstay.console.glance import Notice, Tone
 from backstay.console.member_summary import member_row
 from backstay.console.request_context import Moment, Visit
 from backstay.console.restore_commands import named_back
-from backstay.console.site import FRESH_SECONDS, LIVE, Dataset, Site
+from backstay.console.site import FRESH_SECONDS, LIVE, Dataset, Incident, Site
 from backstay.console.source_cache import State
 from backstay.console.templates import command_text
 from backstay.kube.history.whole_state import LostObjects
@@ -30,42 +30,65 @@ def reaches_etcd(site: Site, dataset: Dataset) -> bool:
     return isinstance(members, list) and any(not member_row(member).trouble for member in members)
 
 
-def archived_deletions(visit: Visit, live: State, listed: Sequence[ListedDeletion]) -> list[Notice]:
-    """The last deletions of single objects in all kept days. A comparison with a backup lacks their last changes.
+def last_incident(visit: Visit, present: State, *, is_running: bool) -> Incident:
+    """Search as `kube lost` does, or reuse a recent result if `present` is unchanged. Raises the errors of reading."""
+    site, namespace = visit.site, visit.given("ns")
+    period = int(site.clock.monotonic() / FRESH_SECONDS)
+    name = (visit.dataset.name, "incident", namespace, is_running, period, visit.newest.name, present.objects.revision)
+    return visit.cache.remembered(name, lambda: site.last_incident(visit.dataset, present.objects, namespace or None))
 
-    The search can take minutes, so the page first only offers it.
+
+def archived_deletions(
+    visit: Visit, present: State, listed: Sequence[ListedDeletion], first: Moment, last: Moment
+) -> list[Notice]:
+    """Return the deletions of single objects that the comparison of `first` with the present state `last` does not show.
+
+    The search can take minutes, so a page whose states the visitor has chosen only offers it.
     """
-    site = visit.site
-    status = site.status_of(visit.dataset)
-    if status is None or status.archived is None:
-        return []
-    namespace = visit.given("ns")
     if not visit.given("search"):
+        status = visit.site.status_of(visit.dataset)
+        if status is None or status.archived is None or not last.is_running:
+            return []
         details = "This page compares two states. A search also finds what came and went between them, or earlier."
-        between = {"from": visit.given("from"), "to": LIVE, "ns": namespace, "search": "1"}
+        between = {"from": first.name, "to": LIVE, "ns": visit.given("ns"), "search": "1"}
         return [Notice(title="Search all kept days", details=details, steps=(), between=between, tone=Tone.UNKNOWN)]
-    name = (visit.dataset.name, "deletions", namespace, int(site.clock.monotonic() / FRESH_SECONDS))
     try:
-        found = visit.cache.remembered(
-            name, lambda: site.last_deletions(visit.dataset, live.objects, namespace or None)
-        )
+        incident = last_incident(visit, present, is_running=last.is_running)
     except errors.KeyUnavailable:
         return []  # the page says that it needs a key for the earlier days
     except errors.BackstayError as problem:
-        visit.remarks += (f"Earlier days were not searched for deletions: {problem.what}.",)
+        visit.remark(f"Earlier days were not searched for deletions: {problem.what}.")
         return []
-    if not found:
-        visit.remarks += ("The last deletion in the kept days, if there is one, has left nothing missing.",)
     told = {one.deletion.key.encode() for one in listed}
-    return [_notice_of_objects(visit, lost) for lost in found if told.isdisjoint(obj.key for obj in lost.objects)]
+    notices = [
+        _notice_of_objects(visit, lost, last)
+        for lost in incident.missing
+        if visit.named(lost.at) != first and told.isdisjoint(obj.key for obj in lost.objects)
+    ]
+    if incident.undone:
+        notices.append(_notice_of_undone(visit, incident))
+    elif not incident.missing and visit.named(incident.before) != first:
+        visit.remark("The search of all retained backups found no deleted objects that are still missing.")
+    return notices
 
 
-def _notice_of_objects(visit: Visit, lost: LostObjects) -> Notice:
+def _notice_of_undone(visit: Visit, incident: Incident) -> Notice:
+    between = {"from": incident.before, "to": incident.after, "ns": visit.given("ns")} if incident.after else {}
+    return Notice(
+        title="The last deletion has been undone",
+        details=f"The {incident.undone}. These objects exist again.",
+        steps=(),
+        between=between,
+        tone=Tone.GOOD,
+    )
+
+
+def _notice_of_objects(visit: Visit, lost: LostObjects, present: Moment) -> Notice:
     return Notice(
         title=f"Deleted: {summary(lost.objects)}",
         details="This command restores the last stored state before that.",
         steps=[("Bring it back", named_back(visit, naming(lost.objects), Moment(lost.at)))],
-        between={} if visit.given("from") == lost.at else {"from": lost.at, "to": LIVE},
+        between={"from": lost.at, "to": present.name},
         tone=Tone.WARNING,
     )
 

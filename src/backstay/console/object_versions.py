@@ -7,7 +7,8 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
-from backstay.console.text_diff import parts
+from backstay.console.field_writers import writer_name
+from backstay.console.text_diff import common_length, parts
 from backstay.console.text_format import moment, read_stamp
 from backstay.console.value_format import Value
 from backstay.kube.compare import MISSING, FieldChange, compare_objects
@@ -19,6 +20,8 @@ from backstay.text.values import Revision
 _LAST = re.compile(r'\["([^"]+)"\]$|\.([^.\[\]]+(?:\[[^\]]*\])?)$')
 _MOST_FIELDS = 3
 _LONGEST = 60
+_CONTEXT = 12
+"""The number of unchanged characters that are shown before a change."""
 _HIDDEN = "<redacted"
 """How the hidden value of a Secret begins."""
 _QUIET = ("status", "metadata.generation", "metadata.resourceVersion")
@@ -89,7 +92,7 @@ def _version(
 ) -> Version:
     estimate = deleted.get(entry.revision)
     time = read_stamp(entry.time or (estimate.before or estimate.after if estimate is not None else ""))
-    authors = ", ".join(dict.fromkeys(author.manager for author in entry.authors))
+    authors = ", ".join(dict.fromkeys(writer_name(author.manager) for author in entry.authors))
     is_quiet = entry.event is Event.CHANGED and all(field.path.startswith(_QUIET) for field in entry.fields)
     fields, more = first_fields(entry.fields)
     has_older = before is not None and before.object is not None and entry.object is not None
@@ -119,26 +122,57 @@ def field_of(path: str, before: Any, after: Any) -> Field:
     old, new = _text(before), _text(after)
     is_whole = not old or not new or old.startswith(_HIDDEN)
     begin, gone, come, end = ("", old, new, "") if is_whole else parts(old, new)
-    if len(begin) > 12:
+    if (same := common_length(gone, come)) > _LONGEST // 2:  # a long word, such as a digest, that differs near its end
+        begin, gone, come = gone[:same], gone[same:], come[same:]
+        begin = f"…{begin[-_CONTEXT:]}"
+    elif len(begin) > _CONTEXT:
         cut = max(begin.rfind(separator) for separator in "/ ,")
-        begin = f"…{begin[cut:]}" if cut >= 0 else f"…{begin[-12:]}"
-    return Field(_short(path), begin, gone[:_LONGEST], come[:_LONGEST], end[:_LONGEST])
+        begin = f"…{begin[cut:]}" if 0 <= cut >= len(begin) - _LONGEST else f"…{begin[-_CONTEXT:]}"
+    return Field(_short(path), begin, _cut(gone), _cut(come), _cut(end))
 
 
 def fields_between(before: Value, after: Value) -> Sequence[Field]:
-    """The first fields that differ between two JSON objects. For other values of one line each, a single field with both lines."""
+    """Return the first fields that differ between two JSON objects, or the first differing lines of two equally long values."""
     if "hidden" in (before.form, after.form):
         return ()
-    if before.form == after.form == "JSON":
-        old, new = (json.loads("\n".join(value.lines)) for value in (before, after))
-        if isinstance(old, dict) and isinstance(new, dict):
-            return [
-                field_of(change.path, change.before, change.after)
-                for change in compare_objects(old, new)[:_MOST_FIELDS]
-            ]
-    if len(before.lines) == len(after.lines) == 1:
-        return [Field("", "", before.lines[0][:_LONGEST], after.lines[0][:_LONGEST], "")]
-    return ()
+    old, new = _json_object(before), _json_object(after)
+    if old is not None and new is not None and (changes := compare_objects(old, new)):
+        return [field_of(change.path, change.before, change.after) for change in changes[:_MOST_FIELDS]]
+    if len(before.lines) != len(after.lines):
+        return ()
+    numbers = [number for number, line in enumerate(before.lines) if line != after.lines[number]][:_MOST_FIELDS]
+    return [
+        field_of(f"line {number + 1:,}" if before.lines[1:] else "", before.lines[number], after.lines[number])
+        for number in numbers
+    ]
+
+
+def _json_object(value: Value) -> dict[str, Any] | None:
+    """Parse a JSON object. Return None if parsing would alter a number or drop a repeated name."""
+    if value.form != "JSON":
+        return None
+    try:
+        found = json.loads("\n".join(value.lines), parse_float=_exact_float, object_pairs_hook=_unique_names)
+    except ValueError, RecursionError:
+        return None
+    return found if isinstance(found, dict) else None
+
+
+def _exact_float(text: str) -> float:
+    if repr(float(text)) != text:
+        raise ValueError(text)
+    return float(text)
+
+
+def _unique_names(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    found = dict(pairs)
+    if len(found) < len(pairs):
+        raise ValueError("a name is repeated")
+    return found
+
+
+def _cut(text: str) -> str:
+    return text if len(text) <= _LONGEST else f"{text[:_LONGEST]}…"
 
 
 def _short(path: str) -> str:

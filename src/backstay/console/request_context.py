@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta
 from functools import cached_property
 from pathlib import Path
@@ -16,17 +16,17 @@ from backstay.console.charts import Ruler
 from backstay.console.responses import Page, Words
 from backstay.console.site import LIVE, Dataset, Site
 from backstay.console.source_cache import State, StateCache
-from backstay.console.text_format import short_moment, stamp
+from backstay.console.text_format import short_moment
 from backstay.console.urls import address
 from backstay.errors.suggest import advice
-from backstay.formats.times import read_relative
 from backstay.kube.redaction import redact
 from backstay.kube.values import Identity, KubernetesObject
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.selection import choose
-from backstay.resolve.point_in_time import backup_after, dated_revision
+from backstay.resolve.point_in_time import backup_after, dated_revision, live_revision
+from backstay.sources.repository.saved_state import SavedState
 
 _FOLLOWED_KEYS = 10_000
+_REVISION_IN_NAME = re.compile(r"([^@]+)@([0-9]{1,19})(\.[0-9a-f]{8})?")
 _HIDING = frozenset(("get", "search", "history", "diff", "lost", "export"))
 """The commands of `kube` that hide the values of Secrets."""
 
@@ -48,6 +48,39 @@ class Moment(NamedTuple):
     at: str = ""
     revision: int = 0
     backup: Backup | None = None
+    archived_at: datetime | None = None
+    """The time of a state from the change archive, if the archive records it."""
+
+    @classmethod
+    def of(cls, backup: Backup) -> Moment:
+        """Return the moment at which `backup` was taken."""
+        return cls(backup.at, 0, backup)
+
+    @property
+    def name(self) -> str:
+        """The single value that selects this state, in `from` and `to` of an address or as --at."""
+        if not self.revision:
+            return self.at
+        return f"{self.backup.id}@{self.revision}" if self.backup is not None else str(self.revision)
+
+    @property
+    def number(self) -> int:
+        """The revision of this state; 0 if it is not known without opening the source."""
+        if self.revision:
+            return self.revision
+        if named := _REVISION_IN_NAME.fullmatch(self.at):
+            return int(named[2])
+        return (self.backup.revision or 0) if self.backup is not None else 0
+
+    @property
+    def is_backup(self) -> bool:
+        """Whether this is the state of `backup` itself, not a revision before or after it."""
+        return self.backup is not None and self.number == (self.backup.revision or 0)
+
+    @property
+    def is_after_backup(self) -> bool:
+        """Whether this state includes changes that are newer than `backup`."""
+        return self.backup is not None and self.backup.revision is not None and self.number > self.backup.revision
 
     @property
     def is_running(self) -> bool:
@@ -56,8 +89,8 @@ class Moment(NamedTuple):
 
     @property
     def time(self) -> datetime | None:
-        """The time of the backup; None if an older revision of the backup is shown, or if there is no backup."""
-        return self.backup.time if self.backup is not None and not self.revision else None
+        """When etcd was in this state; None if neither a backup nor the change archive records that."""
+        return self.backup.time if self.backup is not None and self.is_backup else self.archived_at
 
 
 class Visit:
@@ -104,10 +137,31 @@ class Visit:
         """The moment of the query. Raises `RedirectRequired` for a relative time, a tag or an id."""
         return self.moment_of("at", self.revision("rev"))
 
+    @cached_property
+    def newest(self) -> Moment:
+        """The newest saved state, which commands read without --at. Its omissions become remarks on the page."""
+        if not self.dataset.is_repository:
+            return Moment()
+        self._require_backups()
+        state = self.site.newest(self.dataset)
+        for omission in state.omissions:
+            reason = omission.reason.replace("add --identity", "restart the console with --identity")
+            self.remark(f"The newest saved changes may be missing: {reason}.")
+        return self._moment_of_state(state)
+
+    @property
+    def latest_backup(self) -> Moment:
+        """The latest backup, without the archived changes after it. Raises `POINT_NOT_FOUND`."""
+        return Moment.of(self._require_backups()[-1])
+
+    def remark(self, *sentences: str) -> None:
+        """Add sentences to the top of the page, unless it already has them."""
+        self.remarks = tuple(dict.fromkeys((*self.remarks, *sentences)))
+
     def moment_of(self, name: str, revision: int = 0) -> Moment:
-        """The moment in the query value `name`; the newest backup if it is empty. Raises `RedirectRequired` as `moment` does."""
+        """Return the moment in the query value `name`, or the newest saved state. Raises `RedirectRequired` as `moment` does."""
         wanted = self.given(name)
-        if (name, wanted) == ("to", LIVE):
+        if wanted == LIVE and name in ("from", "to"):
             return Moment() if self.dataset.is_live else Moment(LIVE)
         if not self.dataset.is_repository:
             if name != "at":
@@ -117,21 +171,26 @@ class Visit:
             if wanted:
                 return self._in_history(name, wanted, Moment(), None)
             return Moment("", revision)
-        backups = self.site.backups(self.dataset)
-        if not wanted:
-            if not backups:
-                raise errors.POINT_NOT_FOUND.error(
-                    "the repository does not contain a backup yet",
-                    where=self.dataset.source,
-                    next_step=advice("make the first backup with `backstay backup REPO`"),
-                )
-            return Moment(backups[-1].at, revision, backups[-1])
-        if (found := self.dataset.backup(wanted)) is not None:
-            return Moment(found.at, revision, found)
-        point, _, older = wanted.partition("@")
-        if name in ("from", "to") and re.fullmatch("[0-9]{1,19}", older) and (found := self.dataset.backup(point)):
-            return Moment(found.id, int(older), found)
-        return self._chosen(name, wanted, revision)
+        self._require_backups()
+        moment = self.named(wanted) if wanted else self.newest
+        if moment is None:
+            return self._chosen(name, wanted)
+        if revision and moment.backup is not None:
+            return self._dated(Moment(moment.backup.at, revision, moment.backup))
+        return moment
+
+    def named(self, name: str) -> Moment | None:
+        """Return the state with this permanent name, such as `ID` or `ID@REVISION`; None for any other value of --at."""
+        if (backup := self.dataset.backup(name)) is not None:
+            return Moment.of(backup)
+        if live_revision(name) is not None:
+            return Moment(name)
+        found = _REVISION_IN_NAME.fullmatch(name)
+        if found is None or (backup := self.dataset.backup(found[1])) is None:
+            return None
+        if found[3]:  # only the whole name identifies a branch of a forked archive
+            return self._dated(Moment(f"{backup.id}@{found[2]}{found[3]}", 0, backup))
+        return self._dated(Moment(backup.at, int(found[2]), backup))
 
     def moment_with(self, revision: int) -> Moment:
         """The first backup whose newest revision is `revision` or a later revision. For a file, the revision itself."""
@@ -175,7 +234,7 @@ class Visit:
 
     def since(self, moment: Moment) -> str:
         """The address that compares a moment with the running etcd."""
-        return address(self.dataset.name, "changes", **{"from": moment.at or moment.revision, "to": LIVE})
+        return address(self.dataset.name, "changes", **{"from": moment.name, "to": LIVE})
 
     def neighbours(self, revision: int) -> list[tuple[str, str]]:
         """Labels and addresses of the backups before and after the moment, or of the revisions of a file."""
@@ -188,14 +247,15 @@ class Visit:
             return [*links, ("what this write changed", written)] if revision > 1 else links
         backups = self.site.backups(self.dataset)
         index = next((number for number, backup in enumerate(backups) if backup.id == moment.backup.id), 0)
-        found = [
-            (f"← {short_moment(backup.time, moment.backup.time)}", backup)
-            for backup in backups[max(0, index - 1) : index]
-        ]
-        found += [
-            (f"{short_moment(backup.time, moment.backup.time)} →", backup) for backup in backups[index + 1 : index + 2]
-        ]
-        return [(label, self.here(at=backup.at, rev=None)) for label, backup in found]
+        shown = moment.backup
+        before = [shown] if moment.is_after_backup else backups[max(0, index - 1) : index]
+        after = backups[index + 1 : index + 2] if moment.is_backup or moment.is_after_backup else [shown]
+        found = [(f"← {short_moment(backup.time, shown.time)}", backup) for backup in before]
+        found += [(f"{short_moment(backup.time, shown.time)} →", backup) for backup in after]
+        links = [(label, self.here(at=backup.at, rev=None)) for label, backup in found]
+        if not after and (self.given("at") or self.given("rev")):
+            links.append(("newest saved state →", self.here(at=None, rev=None)))
+        return links
 
     def earlier(self) -> list[tuple[str, str]]:
         """Labels and addresses of this page in older backups: a day, a week and a month before the moment, and the first backup."""
@@ -214,7 +274,7 @@ class Visit:
     @contextmanager
     def state(self, moment: Moment | None = None) -> Iterator[State]:
         """The objects at `moment`, or else at the moment of this visit."""
-        at, revision, _ = moment or self.moment
+        at, revision = (moment or self.moment)[:2]
         if at == LIVE:
             with self.cache.state(self.site.running(self.dataset)) as state:
                 self._origin = f"{self.origin} and {state.objects.source.describe()}"
@@ -222,10 +282,11 @@ class Visit:
             return
         with self.cache.state(self.dataset, at, revision) as state:
             source = state.objects.source
-            self.remarks = tuple(finding.sentence for finding in source.findings)
+            self.remark(*(finding.sentence for finding in source.findings))
             if (live := state.live) is not None:
                 hidden = self.cache.remembered((self.dataset.name, "v2"), live.keys_of_version_2)
-                self.remarks += () if hidden is None else (hidden.sentence,)
+                if hidden is not None:
+                    self.remark(hidden.sentence)
                 self._origin = source.describe()
                 self.is_cheap = len(state.index) <= _FOLLOWED_KEYS
             yield state
@@ -245,7 +306,7 @@ class Visit:
     ) -> Result:
         """The result of a long computation for this address. It does not depend on the values of the query in `without`."""
         target = self.here(**dict.fromkeys(without))
-        return self.cache.remembered((*name, target, self.moment.at, state.version), compute)
+        return self.cache.remembered((*name, target, self.moment.name, state.version), compute)
 
     def shown(self, obj: KubernetesObject) -> KubernetesObject:
         """The object as pages may show it: without the values of a Secret, unless the user allowed them."""
@@ -256,7 +317,7 @@ class Visit:
 
         `given` are arguments from the address, which follow the source. The command never reads them as options.
         """
-        at, revision, _ = self.moment if moment is None else moment
+        at, revision = (self.moment if moment is None else moment)[:2]
         index = words.index("SOURCE")
         before = (*words[:index], self.dataset.source_of(at))
         after = list(words[index + 1 :])
@@ -300,9 +361,9 @@ class Visit:
 
     @property
     def permanent(self) -> str:
-        """The address of this page with its moment, if the address of the request means the newest backup; otherwise empty."""
+        """The address of this page with its moment, if the address of the request means the newest state; otherwise empty."""
         is_newest = self.dataset.is_repository and not (self.given("at") or self.given("from"))
-        return self.here(at=self.moment.at) if is_newest else ""
+        return self.here(at=self.moment.at, rev=self.moment.revision) if is_newest else ""
 
     def follows(self, page: str) -> bool:
         """Whether the page shows the present, so that the browser keeps it up to date. `page` is its name in the navigation."""
@@ -325,27 +386,53 @@ class Visit:
         backup = self.dataset.backup(at)
         return at if backup is None else backup.id
 
-    def _chosen(self, name: str, wanted: str, revision: int) -> Moment:
-        """The moment for a value that does not name a backup: a relative time, a tag, a revision, or a moment of the archive."""
-        now = self.site.clock.now()
-        with self.site.repository(self.dataset) as repository:
-            points = read_catalogue(repository).of_cluster(self.dataset.cluster)
-            try:
-                chosen = choose(repository, points, wanted, now=now)
-            except errors.PointNotFound as problem:
-                later = backup_after(points, wanted)
-                following = None if later is None else self.dataset.backup(later.id)
-                moment = Moment("" if following is None else following.at, 0, following)
-                return self._in_history(name, wanted, moment, problem)
-        backup = self.dataset.backup(chosen.point.id)
-        if chosen.window is not None:
-            if (relative := read_relative(wanted, now)) is not None:
-                raise RedirectRequired(self.here(**{name: stamp(relative.begin)}))
-            return Moment(wanted, revision, backup)
-        found: dict[str, str | int | None] = {name: chosen.point.id if backup is None else backup.at}
-        if chosen.revision is not None:
-            found["rev"] = chosen.revision
-        raise RedirectRequired(self.here(**found))
+    def _require_backups(self) -> Sequence[Backup]:
+        if backups := self.site.backups(self.dataset):
+            return backups
+        raise errors.POINT_NOT_FOUND.error(
+            "the repository does not contain a backup yet",
+            where=self.dataset.source,
+            next_step=advice("make the first backup with `backstay backup REPO`"),
+        )
+
+    def _moment_of_state(self, state: SavedState) -> Moment:
+        backup = self.dataset.backup(state.backup)
+        if backup is not None and state.at == state.backup:
+            return Moment.of(backup)
+        # If the archive has no time for the revision, `state` falls back on the time of the backup.
+        time = state.time if state.is_archived and state.time != state.backup_time else None
+        if backup is None or "." in state.at:
+            return Moment(state.at, 0, backup, time)
+        return Moment(backup.at, state.revision, backup, time)
+
+    def _dated(self, moment: Moment) -> Moment:
+        """Add the time of a state from the change archive. A revision that only the running etcd contains has none."""
+        if moment.is_after_backup:
+            with suppress(errors.PointNotFound, errors.KeyUnavailable):
+                name = (self.dataset.name, "state", moment.name)
+                state = self.cache.remembered(name, lambda: self.site.saved_state(self.dataset, moment.name))
+                return moment._replace(archived_at=self._moment_of_state(state).archived_at)
+        return moment
+
+    def _address_of(self, name: str, moment: Moment) -> str:
+        """Return the address of this page with `moment` as the query value `name`."""
+        if name == "at":
+            return self.here(at=moment.at, rev=moment.revision)
+        return self.here(**{name: moment.name})
+
+    def _chosen(self, name: str, wanted: str) -> Moment:
+        """Redirect to the permanent name of the state that `wanted`, such as a time, a tag or a revision, selects as --at."""
+        try:
+            state = self.site.saved_state(self.dataset, wanted)
+        except errors.PointNotFound as problem:
+            with self.site.repository(self.dataset) as repository:
+                later = backup_after(read_catalogue(repository).of_cluster(self.dataset.cluster), wanted)
+            following = None if later is None else self.dataset.backup(later.id)
+            return self._in_history(name, wanted, Moment() if following is None else Moment.of(following), problem)
+        moment = self._moment_of_state(state)
+        if moment.backup is None:  # a redirect would lead back here
+            return moment
+        raise RedirectRequired(self._address_of(name, moment))
 
     def _in_history(self, name: str, wanted: str, moment: Moment, problem: errors.BackstayError | None) -> Moment:
         """Redirect to the revision that was current at the time `wanted`, or raise `problem` if the history lacks it."""
@@ -358,4 +445,4 @@ class Visit:
                 f"no revision of `{self.dataset.name}` is known for the time `{wanted}`",
                 next_step="go back to the previous page, and choose a revision on the scale at its top",
             )
-        raise RedirectRequired(self.here(**{name: moment.at or None, "rev": revision}))
+        raise RedirectRequired(self._address_of(name, moment._replace(revision=revision)))

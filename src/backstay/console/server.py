@@ -23,7 +23,7 @@ from backstay import errors
 from backstay.console.access_control import SAFETY, TOKEN, Guard, Visitor
 from backstay.console.pages import clusters, page_of
 from backstay.console.pages.error import page as problem_page
-from backstay.console.request_context import RedirectRequired
+from backstay.console.request_context import RedirectRequired, Visit
 from backstay.console.responses import Answer, Output, Page, Redirect
 from backstay.console.site import Dataset, Site
 from backstay.console.source_cache import StateCache
@@ -185,10 +185,12 @@ class Console:
 
     async def _run(self, exchange: Exchange, output: Output) -> None:
         """Send what a command prints. The command runs in its own process, so it prints the same as in a terminal."""
+        end = output.words.index("--") if "--" in output.words else len(output.words)
         words = [
-            *self._without_key_files(output.words),
+            *self._without_key_files(output.words[:end]),
             "--quiet",
             *(("-o", output.form) if output.form in ("json", "yaml") else ()),
+            *output.words[end:],
         ]
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-P", "-m", "backstay", *words,
@@ -241,7 +243,7 @@ def prepare(site: Site, cache: StateCache, dataset: Dataset) -> None:
     """Open the newest state of a dataset, and make its index."""
     backups, _ = site.backups(dataset), site.status_of(dataset)
     if backups or not dataset.is_repository:
-        with cache.state(dataset, backups[-1].at if backups else "") as state:
+        with Visit(site, cache, dataset, (), {}).state() as state:
             dataset.has_objects = bool(state.object_groups)
 
 

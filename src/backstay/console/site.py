@@ -12,6 +12,7 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.agent.gaps import Promises, Span, find_spans
@@ -33,6 +34,7 @@ from backstay.resolve.buckets import is_address
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import resolve
 from backstay.resolve.copy_choice import CopyChoice
+from backstay.resolve.default_repository import names_id
 from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.point_in_time import opened_objects
 from backstay.resolve.quota import quota_of
@@ -43,6 +45,7 @@ from backstay.resolve.retention_policy import with_entry_of
 from backstay.resolve.sources import Sources, find_repository
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.sources.live_members import MemberHealth, members_of
+from backstay.sources.repository.saved_state import Omission, SavedState
 from backstay.telemetry import SilentReporter
 from backstay.text.values import Revision
 from backstay.undelete.copy_search import Copy, copies_of, search_copies
@@ -52,6 +55,8 @@ from backstay.undelete.repository_search import state_search
 FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0
 _ANSWER_SECONDS = 3.0
+_REUSE_FACTOR = 20
+"""The choice of the newest state is reused for this many times as long as it took, up to `FRESH_SECONDS`."""
 _LISTED = tuple(prefix for prefix in object_names.PREFIXES if prefix not in (object_names.KEYS, object_names.RUNS))
 LIVE = "live"
 
@@ -85,6 +90,9 @@ class Dataset:
     listed: frozenset[str] | None = None
     """The names of the documents that `backups` were read from; None before the first reading."""
     read_at: float = field(default=float("-inf"))
+    newest: SavedState | None = None
+    """The newest saved state. It is chosen again after `newest_until`."""
+    newest_until: float = field(default=float("-inf"))
     lock: threading.Lock = field(default_factory=threading.Lock, compare=False, repr=False)
 
     @property
@@ -110,6 +118,19 @@ class Dataset:
         """The SOURCE that has the state `at`."""
         backup = at.partition("@")[0]
         return self.elsewhere[backup][0] if backup in self.elsewhere else self.source
+
+
+class Incident(NamedTuple):
+    """The result of the search that `kube lost` makes."""
+
+    before: str
+    """The --at of the state that `kube lost` compares with the present."""
+    missing: Sequence[LostObjects]
+    """The objects that are still missing after the last incidents."""
+    undone: str = ""
+    """A description of the last deletion, if all its objects exist again."""
+    after: str = ""
+    """The --at of the state just after that deletion."""
 
 
 Status = Callable[[Dataset], ClusterStatus | None]
@@ -172,7 +193,50 @@ class Site:
         if copies is not None and copies.best.name != dataset.source:
             _remember_elsewhere(dataset, dataset.source, dataset.backups)  # open pages still point to them
             dataset.source = copies.best.name
-            dataset.read_at = float("-inf")
+            dataset.read_at = dataset.newest_until = float("-inf")
+
+    def fails_over(self, dataset: Dataset, failed: str) -> bool:
+        """Choose the best repository again after an error in the repository `failed`. Return whether it is another one."""
+        with dataset.lock:
+            dataset.chosen_at = float("-inf")
+            self._follow_best_copy(dataset)
+            return dataset.source != failed
+
+    def newest(self, dataset: Dataset) -> SavedState:
+        """Return the state that commands read without --at. Raises the errors of `choose_state`."""
+        began = self.clock.monotonic()
+        if dataset.newest is not None and began <= dataset.newest_until:
+            return dataset.newest
+        dataset.chosen_at = float("-inf")
+        backups = self.backups(dataset)
+        try:
+            state = self.saved_state(dataset, "")
+        except errors.KeyUnavailable:
+            raise
+        except errors.BackstayError as problem:  # a backup before a corrupt manifest can still be opened by its ID
+            if not backups:
+                raise
+            omission = Omission(f"newer changes may exist, but cannot be read: {problem.what}")
+            state = replace(self.saved_state(dataset, backups[-1].id), omissions=(omission,))
+        now = self.clock.monotonic()
+        dataset.newest, dataset.newest_until = state, now + min(FRESH_SECONDS, _REUSE_FACTOR * (now - began))
+        return state
+
+    def saved_state(self, dataset: Dataset, at: str) -> SavedState:
+        """Return the state that commands read with this value of --at. Raises the errors of `choose_state`."""
+        sources = replace(self._sources_of(dataset), cluster=dataset.cluster, copies=dataset.copies)
+        source = dataset.source_of(at)
+        if at and dataset.has_all_copies and not names_id(at):
+            sources = sources.of_all_copies(at, SilentReporter())
+            source = sources.copies.best.name if sources.copies is not None else source
+        _located(source, sources.access)
+        with sources.chosen_state(source, SilentReporter(), at) as chosen:
+            state = chosen.saved
+        if dataset.backup(state.backup) is None and source != dataset.source:
+            self._read_other_copy(dataset, source)
+        elif dataset.backup(state.backup) is None:
+            self.backups(dataset, within=-1)
+        return state
 
     def _read_other_copy(self, dataset: Dataset, name: str) -> None:
         with self.repository(replace(dataset, source=name)) as repository:
@@ -183,10 +247,13 @@ class Site:
 
         If the repository cannot be read, there are no backups, and the status reports the error beside the other copies.
         """
+        source = dataset.source
         try:
             return self.backups(dataset, within=_JUST_READ_SECONDS), self.status_of(dataset)
         except errors.BackstayError:
             dataset.listed = None  # so that the status is read again when the repository is back
+            if self.fails_over(dataset, source):
+                return self.overview(dataset)
             status = self._status(dataset)
             if status is None or not any(copy.failure for copy in status.copies):
                 raise
@@ -205,10 +272,7 @@ class Site:
 
     def repository(self, dataset: Dataset) -> AbstractContextManager[Repository]:
         """The repository of a dataset. Raises the errors of opening it."""
-        found = find_repository(dataset.source, self._sources_of(dataset).access)
-        if found is None:  # such as an empty mount point
-            raise errors.REPOSITORY_MISSING.error("there is no repository at this location", where=dataset.source)
-        location, _, access = found
+        location, access = _located(dataset.source, self._sources_of(dataset).access)
         return opened_repository(location, access, SilentReporter(), read_only=True)
 
     @property
@@ -259,8 +323,13 @@ class Site:
             self._read_other_copy(dataset, name)
         return history
 
-    def last_deletions(self, dataset: Dataset, live: Objects, namespace: str | None) -> list[LostObjects]:
-        """What the last accidents in a repository have left missing, as `kube lost` finds it. Raises the errors of reading."""
+    def finds_etcd(self, dataset: Dataset, saved: Objects) -> bool:
+        """Check whether this host can read a running etcd of the cluster that `saved` belongs to."""
+        with RecentHistory(self._with_its_etcd(dataset), self._settings, self._keys, present_in(saved)) as history:
+            return history.live is not None
+
+    def last_incident(self, dataset: Dataset, live: Objects, namespace: str | None) -> Incident:
+        """Search a repository for the last incident before the state `live`, as `kube lost` does. Raises the errors of reading."""
         sources = self._with_its_etcd(dataset)
         present = present_in(live)
 
@@ -268,17 +337,20 @@ class Site:
             with state_search(
                 copy.sources, copy.source, self._settings, SilentReporter(), history, self._keys
             ) as search:
-                return search.choose(Scope(namespace=namespace), present)
+                return search.choose_for_comparison(Scope(namespace=namespace), present)
 
         with RecentHistory(sources, self._settings, self._keys, present) as history:
             copy, choice, _ = search_copies(copies_of(dataset.source, sources), search_in)
         if copy.source != dataset.source:
             self._read_other_copy(dataset, copy.source)
-        losses = () if choice.accident is None else choice.accident.deletions.values()
-        last = LostObjects(
-            objects=tuple(one.object for one in losses if is_gone(present(one.object))), at=choice.likely.at
-        )
-        return [lost for lost in (last, *choice.likely.passed_over) if lost.objects]
+        accident, before = choice.accident, choice.likely.at
+        losses = () if accident is None else accident.deletions.values()
+        last = LostObjects(objects=tuple(one.object for one in losses if is_gone(present(one.object))), at=before)
+        found = Incident(before, [lost for lost in (last, *choice.likely.passed_over) if lost.objects])
+        if accident is None or not losses or last.objects:
+            return found
+        after = "" if accident.last.is_in_gap else f"{before.partition('@')[0]}@{accident.last.revision + 1}"
+        return found._replace(undone=str(accident), after=after)
 
     def _with_its_etcd(self, dataset: Dataset) -> Sources:
         sources = _with_configured_etcd(self._sources_of(dataset), self.running(dataset))
@@ -301,11 +373,20 @@ class Site:
         if backup is not None and backup.revision is not None and revision > backup.revision:
             at = f"{backup.id}@{revision}"  # the archive has it, or the running etcd
             revision = 0
+        if "@" in at:
             sources = self._with_its_etcd(dataset)
         settings = replace(self._settings, at=Revision(revision))
         source = dataset.source_of(at)
         with opened_objects(sources, source, settings, SilentReporter(), at=at, keys=self._keys) as objects:
             yield objects
+
+
+def _located(source: str, access: Access) -> tuple[str, Access]:
+    """Return the location of a repository and the access to it. Raises `REPOSITORY_MISSING`."""
+    found = find_repository(source, access)
+    if found is None:  # such as an empty mount point
+        raise errors.REPOSITORY_MISSING.error("there is no repository at this location", where=source)
+    return found[0], found[2]
 
 
 def _with_configured_etcd(sources: Sources, running: Dataset) -> Sources:

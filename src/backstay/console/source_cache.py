@@ -38,8 +38,8 @@ LIVE_SECONDS = 10.0
 _FEW_KEYS = 10_000
 _LEASES = "leases.coordination.k8s.io"
 NOBODY = Identity("", "", "", "", "", "")
-_Name: TypeAlias = tuple[str, str, int]
-"""Name of the dataset, `at`, and revision."""
+_Name: TypeAlias = tuple[str, str, str, int]
+"""Name of the dataset, its source, `at`, and revision."""
 
 
 class Group(NamedTuple):
@@ -168,7 +168,7 @@ class StateCache:
     @contextmanager
     def state(self, dataset: Dataset, at: str = "", revision: int = 0) -> Iterator[State]:
         """The state of a dataset, for one page. Raises the errors of opening it."""
-        name = dataset.name, at, revision
+        name = dataset.name, dataset.source_of(at), at, revision
         with self._lock:
             opening = self._opening.setdefault(name, threading.Lock())
         with opening:  # a second page waits for the first page instead of opening the same source again
@@ -230,7 +230,7 @@ class StateCache:
             state.close()
 
     def _open(self, name: _Name, dataset: Dataset) -> State:
-        _, at, revision = name
+        _, _, at, revision = name
         file = _file_of(dataset)
         with ExitStack() as opened:
             objects = opened.enter_context(self._site.objects(dataset, at, revision))

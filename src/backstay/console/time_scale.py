@@ -21,14 +21,12 @@ def ruler_of(visit: Visit, state: State, *moments: Moment, names: Sequence[str] 
     newest = state.objects.source.revision
     if visit.dataset.is_repository:
         backups = visit.site.backups(visit.dataset)
-        found = ruler_of_times(
-            [backup.time for backup in backups],
-            [moment.backup.time for moment in flags if moment.backup],
-            visit.dataset.spans,
-        )
+        times = [backup.time for backup in backups]
+        places = [moment.time or (moment.backup.time if moment.backup else times[-1]) for moment in flags]
+        found = ruler_of_times(times, places, visit.dataset.spans)
     else:
         found = ruler_of_revisions(*_revisions(state), [moment.revision or newest for moment in flags])
-    texts = [full_moment(moment.time) if moment.time else f"revision {moment.revision or newest:,}" for moment in flags]
+    texts = [full_moment(moment.time) if moment.time else f"revision {moment.number or newest:,}" for moment in flags]
     named = (flag._replace(name=name, text=text) for flag, name, text in zip(found.flags, names, texts, strict=False))
     return found._replace(flags=(*named, *found.flags[len(names) :]))
 
@@ -51,8 +49,10 @@ def moved(visit: Visit) -> str:
     if name == "at":
         query["rev"] = None
     if backups and step:
-        shown = visit.moment_of(name).backup
-        number = next((number for number, backup in enumerate(backups) if backup == shown), len(backups) - 1)
+        shown = visit.moment if name == "at" else visit.moment_of(name)
+        number = next((number for number, backup in enumerate(backups) if backup == shown.backup), len(backups) - 1)
+        if not shown.is_backup and shown.is_after_backup == (step < 0):
+            step = 0  # the nearest backup in that direction is the one that the state is based on
         query[name] = backups[min(len(backups) - 1, max(0, number + step))].at
     elif backups:
         scale = Scale.of([backup.time for backup in backups])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -16,8 +17,11 @@ from backstay.sources.key_text import hex_lines
 
 HIDDEN = "(a Secret: its value is hidden)"
 _PREVIEW = 80
-_MOST_BYTES = 1 << 20
-"""A page shows only this many bytes of a value; the download has the whole value."""
+MOST_LINES = 5000
+_MOST_CHARACTERS = 1 << 20
+"""A page shows only the beginning of a longer value, because browsers render it slowly. The download has the whole value."""
+_DEEPEST_INDENT = 40
+_JSON_TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}\[\],:]|[^\s{}\[\],:"]+')
 
 
 class Value(NamedTuple):
@@ -33,21 +37,29 @@ def value_of(item: KeyValue, objects: Objects, *, show_secrets: bool, form: str 
     obj = objects.decode(item)
     if not show_secrets and redact(obj) is not obj:
         return Value("hidden", [HIDDEN])
-    data, is_cut = item.value[:_MOST_BYTES], len(item.value) > _MOST_BYTES
     if form == "hex":
-        return Value("binary", hex_lines(data), is_cut)
-    if form != "text" and obj.json is not None:  # objects of Kubernetes, which are often stored as protobuf
-        return Value("JSON", _indented(obj.json))
+        return Value("binary", hex_lines(item.value))
     try:
-        text = data.decode()
+        text = item.value.decode()
     except UnicodeDecodeError:
-        return Value("binary", hex_lines(data), is_cut)
-    if form != "text" and text[:1] in "{[" and not is_cut:
-        try:
-            return Value("JSON", _indented(json.loads(text, parse_float=_exact)))
-        except ValueError, RecursionError:
-            pass
-    return Value("text", text.split("\n"), is_cut)
+        text = None
+    if form != "text" and text is not None and _is_json(text):
+        return Value("JSON", _indented(text))
+    if form != "text" and obj.json is not None:  # a Kubernetes object that is stored as protobuf, or encrypted
+        return Value("JSON", json.dumps(obj.json, indent=2, ensure_ascii=False).split("\n"))
+    return Value("binary", hex_lines(item.value)) if text is None else Value("text", text.split("\n"))
+
+
+def shortened(value: Value) -> Value:
+    """Return as much of `value` as a page displays."""
+    lines: list[str] = []
+    room = _MOST_CHARACTERS
+    for line in value.lines[:MOST_LINES]:
+        lines.append(line[:room])
+        room -= len(line)
+        if room < 0:
+            break
+    return Value(value.form, lines, is_cut=lines != value.lines)
 
 
 def preview(item: KeyValue, objects: Objects, *, show_secrets: bool) -> str:
@@ -76,13 +88,26 @@ def decoded_data(item: JsonObject) -> list[tuple[str, list[str]]]:
     return found
 
 
-def _exact(text: str) -> float:
-    """The number in `text`. Raises `ValueError` if the page would write it in another way, such as 1.1 for 1.10."""
-    value = float(text)
-    if repr(value) != text:
-        raise ValueError(text)
-    return value
+def _is_json(text: str) -> bool:
+    if len(text) > _MOST_CHARACTERS or not text.lstrip().startswith(("{", "[")):
+        return False
+    try:
+        json.loads(text, parse_int=str)
+    except ValueError, RecursionError:
+        return False
+    return True
 
 
-def _indented(value: object) -> list[str]:
-    return json.dumps(value, indent=2, ensure_ascii=False).split("\n")
+def _indented(text: str) -> list[str]:
+    """Indent valid JSON by changing only the whitespace between its tokens, so that numbers, escapes and repeated names survive."""
+    lines, depth = [""], 0
+    for token in _JSON_TOKEN.findall(text):
+        if token in ("}", "]"):
+            depth -= 1
+            lines.append("  " * min(depth, _DEEPEST_INDENT))
+        lines[-1] += ": " if token == ":" else token if token[0] == '"' else "".join(token.split())
+        if token in ("{", "["):
+            depth += 1
+        if token in ("{", "[", ","):
+            lines.append("  " * min(depth, _DEEPEST_INDENT))
+    return lines

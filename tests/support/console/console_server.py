@@ -74,7 +74,13 @@ class ConsoleClient:
 
 def site_of(source: Path, state: Path, *, show_secrets: bool = False) -> Site:
     """The site of one source, opened without keys."""
-    access = Access.from_arguments((), {"BACKSTAY_STATE_DIR": str(state), "TMPDIR": str(state.parent)})
+    # With a host root of its own, the console does not look for an etcd on the machine that runs the test.
+    environment = {
+        "BACKSTAY_STATE_DIR": str(state),
+        "TMPDIR": str(state.parent),
+        "BACKSTAY_HOST_ROOT": str(state.parent),
+    }
+    access = Access.from_arguments((), environment)
     sources = Sources(resolve({}, {}), access, cache=NO_CACHE)
     return Site(datasets_of(str(source), access, "", Options()), sources, Settings(), show_secrets=show_secrets)
 

@@ -93,3 +93,16 @@ def test_if_the_first_storage_is_gone_the_page_shows_the_other(directory: Path) 
     assert "! cannot be read" in page
     assert "far · all times in UTC" in page
     assert "Make one with" not in page
+
+
+@pytest.mark.parametrize("target", ["/prod", "/prod/keys", "/prod/keys?at=latest~1"])
+def test_if_the_repository_being_read_disappears_the_other_one_is_read(directory: Path, target: str) -> None:
+    with served(site := site_in(directory)) as console:
+        follow(console, "/prod/backup")
+        dataset = site.datasets["prod"]
+        read = dataset.source
+        shutil.rmtree(directory / read)
+        dataset.read_at -= 2  # the list of backups is reused for a second
+        page = follow(console, target)
+    assert dataset.source != read
+    assert "/minutes" in page or "3 backups since" in page

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from http import HTTPStatus
 
+from backstay import errors
 from backstay.console.pages import backup, backups, changes, clusters, key, keys, members, object, objects, size
+from backstay.console.pages.error import is_about_request
 from backstay.console.request_context import Visit
 from backstay.console.responses import Answer, Page, Redirect
 from backstay.console.site import Site
@@ -36,7 +38,14 @@ def page_of(site: Site, cache: StateCache, parts: Sequence[str], query: Mapping[
         return Page("absent.html", {"names": list(site.datasets)}, HTTPStatus.NOT_FOUND)
     if len(parts) == 1 and not dataset.is_repository:
         return Redirect(address(dataset.name, "objects"))
-    visit = Visit(site, cache, dataset, parts[1:], query)
-    if visit.given("move"):
-        return Redirect(moved(visit))
-    return found(visit)
+    source = dataset.source
+    try:
+        return _answer(found, Visit(site, cache, dataset, parts[1:], query))
+    except errors.BackstayError as problem:
+        if is_about_request(problem) or not site.fails_over(dataset, source):
+            raise
+    return _answer(found, Visit(site, cache, dataset, parts[1:], query))
+
+
+def _answer(page: Callable[[Visit], Answer], visit: Visit) -> Answer:
+    return Redirect(moved(visit)) if visit.given("move") else page(visit)

@@ -5,14 +5,15 @@ from __future__ import annotations
 from itertools import takewhile
 
 from backstay.console.backup_summary import failed_ids, proof
-from backstay.console.request_context import RedirectRequired, Visit
+from backstay.console.request_context import Moment, RedirectRequired, Visit
 from backstay.console.responses import Answer, Output
 from backstay.console.templates import command_text
 
 
 def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/backup?at=...`."""
-    backup = visit.moment.backup
+    is_default = visit.dataset.is_repository and not visit.given("at")
+    backup = (visit.latest_backup if is_default else visit.moment).backup
     if backup is None:
         raise RedirectRequired(visit.link("objects"))
     source, now = visit.dataset.source, visit.site.clock.now()
@@ -26,6 +27,7 @@ def page(visit: Visit) -> Answer:
         f"Backup {backup.id}",
         words=words,
         backup=backup,
+        with_running=visit.since(Moment.of(backup)),
         before=earlier[-1] if earlier else None,
         now=now,
         proof=proof(backup),

@@ -168,7 +168,7 @@ def _restore_command(visit: Visit, after: State, deleted: Sequence[bytes], first
     found = [key for key in deleted_keys(source, Selection(), after.objects.settings.at) if key.key in wanted]
     earliest = min(found, key=lambda deleted_key: deleted_key.revision, default=None)
     revision = last_readable(source, earliest) if earliest is not None and len(found) == len(wanted) else None
-    moment = first if revision is None else Moment(last.at, int(revision), last.backup)
+    moment = first if revision is None else Moment(last.backup.at if last.backup else "", int(revision), last.backup)
     return keys_back(visit, deleted, moment)
 
 
@@ -176,10 +176,10 @@ def same_words(visit: Visit, first: Moment, last: Moment) -> Words:
     """The command that prints the same changes."""
     source = visit.dataset.source_of(first.at)
     if last.is_running:
-        older = first.at or str(first.revision or "")
+        older = first.name
         return visit.complete(("kube", "diff", source, LIVE, *(("--at-a", older) if older else ())))
     if visit.dataset.is_repository:
         newer = visit.dataset.source_of(last.at)
-        return visit.complete(("kube", "diff", source, newer, "--at-a", first.at, "--at-b", last.at))
+        return visit.complete(("kube", "diff", source, newer, "--at-a", first.name, "--at-b", last.name))
     newest = ("--to", str(last.revision)) if last.revision else ()
     return visit.complete(("kube", "diff", source, "--from", str(max(1, first.revision)), *newest))

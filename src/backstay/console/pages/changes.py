@@ -8,14 +8,14 @@ from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from backstay.backups.deletions.summary import ListedDeletion
-from backstay.console.backup_list import Backup
-from backstay.console.backup_summary import is_only_newest_readable, largest_drop
-from backstay.console.deletion_notices import archived_deletions, deletion_notice, reaches_etcd
+from backstay.console.deletion_notices import archived_deletions, deletion_notice
+from backstay.console.field_writers import writer_names, writing_entries
 from backstay.console.glance import Notice
 from backstay.console.object_versions import Field, field_of
 from backstay.console.pages import change_list, changed_keys
 from backstay.console.pages.change_list import Entry, target_of, wanted_change
-from backstay.console.request_context import Moment, RedirectRequired, Visit
+from backstay.console.pages.compared_states import compared_states
+from backstay.console.request_context import Moment, Visit
 from backstay.console.responses import Answer, Output, Words
 from backstay.console.restore_commands import objects_back
 from backstay.console.site import LIVE
@@ -31,20 +31,17 @@ from backstay.kube.export.deletion_times import deletions
 from backstay.kube.export.lost import Fate, Volume, lost
 from backstay.kube.export.short_lived import short_lived
 from backstay.kube.finalizers import unfinished_deletion
-from backstay.kube.history.accidents import accidents
-from backstay.kube.history.losses import Losses, Scope
-from backstay.kube.history.revisions import revisions_of
 from backstay.kube.objects import Objects
 from backstay.kube.objects.revision_times import Moments
+from backstay.kube.safe_access import text
 from backstay.kube.values import Identity
+from backstay.resolve.point_in_time import live_revision
 from backstay.sources import key_text
 from backstay.sources.selection import Selection, seek_among
 from backstay.text.values import Revision
 
 MOST_ROWS = 200
 _MOST_FIELDS = 3
-_MOST_COMPARED = 1500
-"""If nothing was deleted in its history, a file is compared with the revision before this number of writes."""
 _NAMED = 4
 _NOBODY_KNOWN = "etcd does not store who deleted something; the API server’s audit log does."
 _OTHER_CLUSTER = (
@@ -91,6 +88,8 @@ class Comparison(NamedTuple):
     namespaces: dict[str, Moments | None]
     short_lived: tuple[Identity, ...]
     rollout_revisions: Counter[str]
+    restored: int
+    """The number of objects that were deleted and created again with the same content."""
 
 
 class Group(NamedTuple):
@@ -120,7 +119,9 @@ def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/changes?from=...&to=...`."""
     if not visit.given("from") and (answer := _without_key(visit)) is not None:
         return answer
-    first, last = _moments(visit)
+    if (states := compared_states(visit)) is None:
+        return visit.page("one_state.html", "There is only one readable state", current="changes")
+    first, last = states
     wanted = visit.given("ns")
     where = ("-n", wanted) if wanted else ()
     words = _same(visit, first, last, (*where, *_kind_words(visit)))
@@ -131,9 +132,7 @@ def page(visit: Visit) -> Answer:
     lacks_key = last.is_running and any(backup.keys is None for backup in visit.site.backups(visit.dataset))
     with visit.states(first, last) as (before, after):
         if lacks_key:
-            visit.remarks += (
-                "To see what was deleted before the newest backup, start the console with --identity FILE.",
-            )
+            visit.remark("To see what was deleted before the newest backup, start the console with --identity FILE.")
         visit.dataset.has_objects = after.has_objects or before.has_objects
         if not visit.dataset.has_objects:
             return _keys(visit, before, after, first, last)
@@ -154,9 +153,12 @@ def page(visit: Visit) -> Answer:
         doubt = why_other_cluster(before.objects, after.objects) if last.is_running else ""
         is_up_to_now = last.is_running and not doubt
         listed = _listed_deletions(visit) if is_up_to_now else []
-        archived = archived_deletions(visit, after, listed) if is_up_to_now else []
+        is_searched = visit.dataset.is_repository and (
+            is_up_to_now or (bool(visit.given("search")) and last.name == visit.newest.name)
+        )
+        archived = archived_deletions(visit, after, listed, first, last) if is_searched else []
     if doubt:
-        visit.remarks += (f"{doubt[0].upper()}{doubt[1:]}.",)
+        visit.remark(f"{doubt[0].upper()}{doubt[1:]}.")
     if (change := wanted_change(visit)) is not None:
         kind = visit.given("kind")
         entries = [other.entry for other in found.differences if kind in ("", other.identity.group_resource)]
@@ -168,16 +170,19 @@ def page(visit: Visit) -> Answer:
     # Without --at, the restore also finds the changes between the backup and the deletion.
     is_last_accident = (
         (focus in found.namespaces or bool(archived))
-        and not first.revision
         and first.backup is not None
+        and first.is_backup
         and (last.is_running or bool(first.backup.holds))
     )
     heading, details = _OTHER_CLUSTER if doubt else _heading(found, wanted, first, last)
     earlier = [one for one in listed if one.deletion.name not in found.namespaces]
     if earlier:
         heading = _heading_of_week(listed)
+    elif found.restored and not found.counts[Change.DELETED] and not doubt:
+        heading = f"{counted(found.restored, 'deleted object has', 'deleted objects have')} been restored"
     elif first.backup is not None and not doubt and not found.counts[Change.DELETED]:
-        heading += f" since {moment(first.backup.time)} UTC" if last.is_running else " between these two states"
+        since = f"{moment(first.time)} UTC" if first.time else f"revision {first.number:,}"
+        heading += f" since {since}" if last.is_running else " between these two states"
     return visit.page(
         "changes.html", heading, **frame, notices=[*_notices(visit, earlier), *archived],
         heading=heading, details=details, found=found, is_other_cluster=bool(doubt),
@@ -267,7 +272,9 @@ def compare(before: State, after: State, namespace: str | None) -> Comparison:
     namespaces = {name: times.get(key) for key, name in keys.items()}
     brief = tuple(short_lived(before.objects, after.objects, namespace))
     volumes = tuple(answer.volumes)
-    return Comparison(tuple(found), counts, answer.by_itself, volumes, namespaces, brief, answer.rollout_revisions)
+    return Comparison(
+        tuple(found), counts, answer.by_itself, volumes, namespaces, brief, answer.rollout_revisions, answer.restored
+    )
 
 
 def _marked_at(objects: Objects, key: bytes, since: Revision) -> Moments | None:
@@ -299,51 +306,13 @@ def _difference(change: ObjectChange) -> Difference:
 
 
 def _last_write(change: ObjectChange) -> str:
-    """The time and the writers of the last write, as far as the object has them."""
-    states = [(obj.mod_revision, obj) for obj in (change.before, change.after) if obj is not None]
-    told = list(revisions_of(states[-1:] if change.change is Change.RECREATED else states))[-1]
-    time, who = read_stamp(told.time), ", ".join(dict.fromkeys(author.manager for author in told.authors))
+    """Describe when and by whom the changed fields were written, as far as the object records it."""
+    before = change.before.json if change.before is not None and change.change is Change.CHANGED else None
+    after = change.after.json if change.after is not None else None
+    entries = writing_entries(before, after, () if before is None else change.fields)
+    times = [text(entry, "time") for entry in entries] if before else [text(after, "metadata", "creationTimestamp")]
+    time, who = read_stamp(max(times, default="")), ", ".join(writer_names(entries))
     return " ".join(filter(None, (moment(time) if time is not None else "", f"by {who}" if who else "")))
-
-
-def _moments(visit: Visit) -> tuple[Moment, Moment]:
-    """The two moments in the address. If the address has no moments, raises `RedirectRequired` with an address that has both.
-
-    In a repository, the first moment is then the backup before the largest recent loss of keys, or else the previous backup. The
-    last one is the running etcd, if this host reaches it.
-    """
-    if visit.given("from") or visit.given("to") == LIVE:
-        return visit.moment_of("from"), visit.moment_of("to")
-    backups = visit.site.backups(visit.dataset)
-    if visit.dataset.is_repository:
-        drop = largest_drop(backups, visit.site.clock.now())
-        readable = [backup for backup in backups if backup.keys is not None]
-        if readable and not visit.given("at") and reaches_etcd(visit.site, visit.dataset):
-            regular = [backup for backup in readable if not backup.is_extra] or readable[:1]
-            candidates = [*regular[-2:], *([drop.before] if drop else [])]
-            begin = min(candidates, key=lambda backup: backup.time)
-            raise RedirectRequired(visit.here(**{"from": begin.at, "to": LIVE, "rev": None}))
-        if len(backups) < 2:
-            return visit.moment_of("to"), visit.moment_of("to")
-        until: Backup = visit.moment.backup or backups[-1]
-        if drop is None and until == backups[-1] and is_only_newest_readable(backups):
-            raise RedirectRequired(visit.here(**{"from": until.at, "to": LIVE, "at": None, "rev": None}))
-        if drop is not None and until == backups[-1]:
-            until = drop.lowest_point(backups)
-        earlier = [backup for backup in backups if backup.time < until.time]
-        begin = drop.before if drop is not None and drop.before.time < until.time else (earlier or backups)[-1]
-        raise RedirectRequired(visit.here(**{"from": begin.at, "to": until.at, "at": None, "rev": None}))
-    with visit.state(Moment()) as state:
-        source = state.objects.source
-        visit.dataset.has_objects = state.has_objects
-        oldest, newest = max(1, source.compact_revision), source.revision
-        if visit.dataset.has_objects:
-            scope = Scope(namespace=visit.given("ns") or None, with_other_keys=not visit.given("ns"))
-            last = next(accidents(Losses(state.objects, scope).after(Revision(oldest))), None)
-            oldest = max(oldest, state.index.revision_before(_MOST_COMPARED) if last is None else last.first.revision)
-        else:
-            oldest = changed_keys.before_last_deletions(source, visit.given("prefix"))
-    raise RedirectRequired(visit.here(**{"from": oldest, "to": visit.revision("rev") or newest, "rev": None}))
 
 
 def _is_gone(difference: Difference, namespace: str) -> bool:
@@ -413,10 +382,9 @@ def _row(visit: Visit, first: Moment, last: Moment, difference: Difference) -> R
 
 def _same(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
     """The command that prints the same changes."""
-    old = ("--at", first.at) if first.at else ("--revision", str(first.revision)) if first.revision else ()
-    if first.at and first.revision:
-        old = ("--at", f"{first.at}@{first.revision}")
-    new = ("--to-revision", str(last.revision)) if last.revision and not last.at else ()
+    old = ("--at" if first.at else "--revision", first.name) if first.name else ()
+    is_revision = not last.at or last.backup is None  # of a file, or of the running etcd
+    new = ("--to-revision", str(last.number)) if last.number and is_revision else ()
     return visit.complete(
         (
             "kube",
@@ -433,10 +401,10 @@ def _same(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
 
 
 def _source_at(visit: Visit, moment: Moment) -> str:
-    if moment.is_running:
+    if moment.is_running or live_revision(moment.at):
         return LIVE
-    if moment.at and moment.revision:
-        return f"{visit.dataset.source_of(moment.at)}@{moment.revision}"
+    if moment.at and moment.number and not moment.is_backup:
+        return f"{visit.dataset.source_of(moment.at)}@{moment.number}"
     return f"{visit.dataset.source_of(moment.at)}@{moment.at}" if visit.dataset.is_repository else visit.dataset.source
 
 

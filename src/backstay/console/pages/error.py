@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
 from typing import Any
@@ -20,6 +21,21 @@ _NOT_FOUND = {
         errors.REVISION_COMPACTED, errors.REVISION_FUTURE,
     )
 }  # fmt: skip
+_COMMAND_LINE = re.compile(r"(?<![\w-])--[a-z]|`(sudo )?backstay ")
+_SUGGESTED_STATE = re.compile(r"`--at ([^`' ]+)`")
+_OTHER_STATE = "choose another state on the time scale above, or a backup on the Backups page"
+_IN_BROWSER = {
+    errors.KEY_NOT_FOUND.code: "search for the key on the Keys page, or choose another time",
+    errors.OBJECT_NOT_FOUND.code: "search for the name at the top of this page, or choose another time",
+    errors.RESOURCE_UNKNOWN.code: "choose a kind on the Objects page",
+    errors.REVISION_COMPACTED.code: "choose a later revision on the scale above",
+    errors.REVISION_FUTURE.code: "choose an earlier revision on the scale above",
+}
+
+
+def is_about_request(problem: errors.BackstayError) -> bool:
+    """Check whether the address asks for something that is invalid or does not exist, in a source that can be read."""
+    return problem.kind.code in _NOT_FOUND or problem.kind is errors.USAGE
 
 
 def page(
@@ -29,15 +45,34 @@ def page(
     status = HTTPStatus.NOT_FOUND if problem.kind.code in _NOT_FOUND else HTTPStatus.BAD_REQUEST
     dataset = site.datasets.get("".join(parts[:1]))
     if dataset is None:
-        return Page("problem.html", {"problem": problem}, status)
+        return Page("problem.html", {"problem": problem, **_advice(problem, None)}, status)
     given = {name: value for name, value in query.items() if name != "as"}
     asked = Visit(site, cache, dataset, parts[1:], given)
     newest = Visit(site, cache, dataset, parts[1:], {name: given[name] for name in given if name not in ("at", "rev")})
-    if problem.kind.code in _NOT_FOUND or problem.kind is errors.USAGE:  # otherwise the source itself may be unreadable
+    values = {"problem": problem, **_advice(problem, asked)}
+    if is_about_request(problem):  # otherwise the source itself may be unreadable
         for visit in (asked, newest):
             if scale := _scale(visit):
-                return visit.page("problem.html", problem.what, problem=problem, **scale)._replace(status=status)
-    return newest.page("problem.html", problem.what, problem=problem)._replace(status=status)
+                return visit.page("problem.html", problem.what, **values, **scale)._replace(status=status)
+    return newest.page("problem.html", problem.what, **values)._replace(status=status)
+
+
+def _advice(problem: errors.BackstayError, visit: Visit | None) -> dict[str, Any]:
+    """Return the next step for a visitor. Errors are written for the command line, whose options do not exist in a browser."""
+    step, label, states = problem.next_step, "Next step", []
+    if problem.kind is errors.KEY_UNAVAILABLE:
+        step = ""  # the template has its own advice
+    elif step and _COMMAND_LINE.search(step):
+        if visit is not None and visit.dataset.backups and problem.kind in (errors.POINT_NOT_FOUND, errors.USAGE):
+            typed = [name for name in ("from", "to") if visit.given(name) and visit.given(name) in problem.what]
+            name = typed[0] if typed else "at"
+            states = [(at, visit.here(**{name: at, "rev": None})) for at in _SUGGESTED_STATE.findall(step)]
+            step = _OTHER_STATE
+        elif problem.kind.code in _IN_BROWSER:
+            step = _IN_BROWSER[problem.kind.code]
+        else:
+            label = "Next step, in a terminal on the console’s host. To change an option, restart the console."
+    return {"next_step": step, "step_label": label, "suggested_states": states}
 
 
 def _scale(visit: Visit) -> dict[str, Any]:

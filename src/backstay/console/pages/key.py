@@ -15,12 +15,10 @@ from backstay.console.source_cache import State
 from backstay.console.text_diff import side_by_side
 from backstay.console.text_format import estimate, stamp
 from backstay.console.time_scale import ruler_of
-from backstay.console.value_format import Value, value_of
+from backstay.console.value_format import MOST_LINES, Value, shortened, value_of
 from backstay.formats.mvcc import Record
 from backstay.sources import key_bytes, key_text
 from backstay.text.values import LeaseId, hex_id
-
-_MOST_LINES = 5000
 
 
 class KeyVersion(NamedTuple):
@@ -62,11 +60,12 @@ def page(visit: Visit) -> Answer:
         puts = [record for record in shown if not record.revision.tombstone]
         present = _value(visit, state, puts[-1:])
         before = _value(visit, state, puts[-2:-1])
+        is_visible = present is not None and present.form != "hidden"
         values: dict[str, Any] = {
             "moment": visit.moment,
             "revision": here,
             "key": key_text(key),
-            "value": present,
+            "value": None if present is None else shortened(present),
             "size": len(puts[-1].item.value) if puts else 0,
             "version": puts[-1].item.version if puts else 0,
             "lease": hex_id(puts[-1].item.lease) if puts and puts[-1].item.lease else "",
@@ -75,6 +74,8 @@ def page(visit: Visit) -> Answer:
             "is_deleted": shown[-1].revision.tombstone,
             "versions": _versions(visit, state, records, here, holding),
             "pairs": [],
+            "is_diff_cut": False,
+            "is_unchanged": is_visible and len(puts) > 1 and puts[-1].item.value == puts[-2].item.value,
             "back": "",
         }
         if shown[-1].revision.tombstone and puts:
@@ -83,7 +84,9 @@ def page(visit: Visit) -> Answer:
             values["back"] = _restore_command(visit, state, key, holding(puts[-2].revision.main), overwrites=True)
         ruler = ruler_of(visit, state)
     if before is not None and present is not None and not visit.given("only"):
-        values["pairs"] = side_by_side(before.lines, present.lines)
+        pairs = side_by_side(before.lines, present.lines)
+        if any(pair.is_change for pair in pairs):
+            values["pairs"], values["is_diff_cut"] = pairs[:MOST_LINES], len(pairs) > MOST_LINES
         values["older"], values["newer"] = puts[-2], puts[-1]
     words = visit.command("get", "SOURCE", "--history", given=(name,))
     return visit.page("key.html", key_text(key), current="keys", words=words, ruler=ruler, **values)
@@ -113,11 +116,9 @@ def _restore_command(visit: Visit, state: State, key: bytes, moment: Moment, *, 
 
 
 def _value(visit: Visit, state: State, found: Sequence[Record]) -> Value | None:
-    """The value as the page shows it. Browsers need long for a value with very many lines, so only the first lines are shown."""
     if not found:
         return None
-    value = value_of(found[0].item, state.objects, show_secrets=state.show_secrets, form=visit.given("form"))
-    return value._replace(lines=value.lines[:_MOST_LINES], is_cut=value.is_cut or len(value.lines) > _MOST_LINES)
+    return value_of(found[0].item, state.objects, show_secrets=state.show_secrets, form=visit.given("form"))
 
 
 def _written(visit: Visit, revision: int) -> str:
@@ -144,7 +145,7 @@ def _versions(
             if version.revision.tombstone
             else value_of(version.item, state.objects, show_secrets=state.show_secrets)
         )
-        at, exact, _ = holding(revision)
+        at, exact = holding(revision)[:2]
         found.append(
             KeyVersion(
                 0 if value is None else version.item.version,

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from backstay import errors
+from backstay.console.field_writers import writer_name, writer_names, writing_entries
 from backstay.console.object_past import read_past
 from backstay.console.object_versions import first_fields, versions_of
 from backstay.console.related_objects import events_of, relatives
@@ -20,7 +21,7 @@ from backstay.console.time_scale import ruler_of
 from backstay.console.value_format import decoded_data
 from backstay.kube.compare import compare_objects
 from backstay.kube.history.managed_fields import line_writers
-from backstay.kube.history.revisions import Event, revisions_of
+from backstay.kube.history.revisions import revisions_of
 from backstay.kube.objects.revision_times import Moments
 from backstay.kube.printers.objects import without_managed_fields
 from backstay.kube.printers.yaml_text import yaml_of
@@ -61,7 +62,7 @@ def page(visit: Visit) -> Answer:
     namespace = "".join(namespaces)
     where = ("-n", namespace) if namespace else ()
     moment = visit.moment
-    with visit.state(_newest(visit)) as state:
+    with visit.state(visit.newest) as state:
         resource = state.objects.find(kind)
         identity = Identity(resource.group, "", resource.resource, resource.kind, namespace, name)
         layout = state.objects.layout
@@ -130,12 +131,6 @@ def page(visit: Visit) -> Answer:
     )
 
 
-def _newest(visit: Visit) -> Moment:
-    """The newest moment of the dataset."""
-    backups = visit.site.backups(visit.dataset)
-    return Moment(backups[-1].at, 0, backups[-1]) if backups else Moment()
-
-
 def _written(obj: KubernetesObject) -> tuple[str, JsonObject]:
     """The YAML of the object without its managed fields, and the whole object as JSON."""
     if obj.json is None:
@@ -144,7 +139,7 @@ def _written(obj: KubernetesObject) -> tuple[str, JsonObject]:
 
 
 def _lines(written: str, item: JsonObject) -> dict[str, Any]:
-    writers = line_writers(written, item)
+    writers = [writer_name(manager) for manager in line_writers(written, item)]
     names = list(dict.fromkeys(filter(None, writers)))
     lines, last = [], ""
     for number, (line, writer) in enumerate(zip(written.splitlines(), writers, strict=True), 1):
@@ -158,7 +153,7 @@ def _lines(written: str, item: JsonObject) -> dict[str, Any]:
 
 def _version_link(visit: Visit, holding: Callable[[int], Moment], revision: int, before: int, with_status: bool) -> str:
     """The address of a version. If `before` is not 0, the address of the difference to the version at revision `before`."""
-    at, exact, _ = holding(revision)
+    at, exact = holding(revision)[:2]
     query: dict[str, str | int | None] = {"at": at, "rev": exact, "from": before, "whole": None}
     return visit.here(**query, status=1 if with_status else None)
 
@@ -183,16 +178,8 @@ def _difference(
             next_step="go back to the previous page, and compare with a later revision",
         )
     with_status = bool(visit.given("status"))
-    between = [one for one in past if first < one.revision <= obj.mod_revision and one.object is not None]
-    told = list(revisions_of([(older.mod_revision, older), *((one.revision, one.object) for one in between)]))[1:]
-    authors = list(
-        dict.fromkeys(
-            str(author.manager)
-            for entry in told
-            if entry.event is Event.CHANGED and any(not field.path.startswith("status") for field in entry.fields)
-            for author in entry.authors
-        )
-    )
+    changed = compare_objects(*(_compared(one.json or {}, with_status=False) for one in (older, obj)))
+    authors = writer_names(writing_entries(older.json, obj.json, changed)) if changed else []
     before, after = (_compared(visit.shown(one).json or {}, with_status=with_status) for one in (older, obj))
     pairs = side_by_side(yaml_of(before).splitlines(), yaml_of(after).splitlines(), whole=bool(visit.given("whole")))
     fields, more = first_fields(compare_objects(before, after))
@@ -231,10 +218,7 @@ def _same(visit: Visit, name: str, where: Words, older: Moment, newer: Moment) -
     if not visit.dataset.is_repository:
         revisions = ("--from", str(older.revision), "--to", str(newer.revision))
         return visit.complete(("kube", "diff", source, name, *where, *revisions, "-o", "patch"))
-    points = [
-        f"{moment.backup.id if moment.backup is not None else moment.at}{f'@{moment.revision}' if moment.revision else ''}"
-        for moment in (older, newer)
-    ]
+    points = [older.name, newer.name]
     moments = ("--at-a", points[0], "--at-b", points[1])
     sources = map(visit.dataset.source_of, points)
     return visit.complete(("kube", "diff", *sources, name, *where, *moments, "-o", "patch"))

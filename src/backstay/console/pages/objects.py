@@ -9,8 +9,9 @@ from typing import Any, NamedTuple
 
 from backstay import errors
 from backstay.console.backup_summary import Drop, largest_drop
+from backstay.console.pages.compared_states import is_older
 from backstay.console.pagination import listing
-from backstay.console.request_context import RedirectRequired, Visit
+from backstay.console.request_context import Moment, RedirectRequired, Visit
 from backstay.console.responses import Answer, Output, Words
 from backstay.console.search import WITHOUT_NAMESPACE, Found, Search, is_about
 from backstay.console.search_commands import list_words, same_words, search_words
@@ -112,15 +113,23 @@ def _is_in_other_keys(state: State, wanted: str) -> bool:
 
 
 def _deleted_later(visit: Visit, keys: Sequence[bytes]) -> int:
-    """How many of `keys` are missing in the newest backup."""
-    backups = visit.site.backups(visit.dataset)
-    if not keys or not backups or visit.moment.at == backups[-1].at or backups[-1].keys is None:
+    """Count the `keys` that the newest saved state does not contain."""
+    newest = _newer_state(visit) if keys else None
+    if newest is None:
         return 0
     try:
-        with visit.cache.state(visit.dataset, backups[-1].at) as newest:
-            return sum(newest.index.row(key) is None for key in keys)
+        with visit.cache.state(visit.dataset, newest.at, newest.revision) as state:
+            return sum(state.index.row(key) is None for key in keys)
     except errors.BackstayError:  # an older backup is needed most when the newest one is damaged
         return 0
+
+
+def _newer_state(visit: Visit) -> Moment | None:
+    """Return the newest saved state if it is readable and newer than the state on this page."""
+    try:
+        return visit.newest if visit.moment.backup is not None and is_older(visit.moment, visit.newest) else None
+    except errors.BackstayError:
+        return None
 
 
 def _time(visit: Visit, state: State) -> datetime | None:
@@ -137,11 +146,10 @@ def _drop_after(visit: Visit) -> Drop | None:
 
 def _since(visit: Visit, namespace: str) -> str:
     """The address of the changes since this moment; empty for the newest state."""
-    backups, moment = visit.site.backups(visit.dataset), visit.moment
-    if moment.backup is None or (moment.backup.id == backups[-1].id and not moment.revision):
+    if (newest := _newer_state(visit)) is None:
         return ""
     inside = None if namespace == WITHOUT_NAMESPACE else namespace
-    return address(visit.dataset.name, "changes", **{"from": moment.at, "to": backups[-1].at, "ns": inside})
+    return address(visit.dataset.name, "changes", **{"from": visit.moment.name, "to": newest.name, "ns": inside})
 
 
 def _listing_words(visit: Visit, kind: str) -> Words:
