@@ -43,6 +43,8 @@ _MOST_WAITING = 16
 _HELD_BYTES = 1 << 20
 """A shorter output is sent only after its command has succeeded."""
 _SUCCESS = (0, errors.ExitStatus.WARNINGS)
+_NO_MATCH = 1
+"""The exit status of a search that finds nothing."""
 _UNSAFE_IN_NAMES = re.compile(r'[^ -~]|["\\]')
 _HTML: Headers = (("Content-Type", "text/html; charset=utf-8"),)
 _FILES = {"console.css": "text/css; charset=utf-8", "console.js": "text/javascript; charset=utf-8"}
@@ -200,13 +202,16 @@ class Console:
         assert process.stdout is not None
         assert process.stderr is not None
         self._commands.add(process)
+        success: tuple[int, ...] = _SUCCESS
         complaint = asyncio.ensure_future(process.stderr.read())
         try:
             try:
                 piece = await process.stdout.readexactly(_HELD_BYTES)
             except asyncio.IncompleteReadError as ended:
                 piece = ended.partial
-                if await process.wait() not in (_SUCCESS if piece else _SUCCESS[:1]):
+                if piece.strip() == b"[]":
+                    success = (*_SUCCESS, _NO_MATCH)
+                if await process.wait() not in (success if piece else success[:1]):
                     text = (await complaint).decode("utf-8", "replace")
                     exchange.respond(_page(Page("command.html", {"text": text}, HTTPStatus.BAD_GATEWAY)))
                     return
@@ -216,7 +221,7 @@ class Console:
             while piece and exchange.request.method != "HEAD" and not exchange.gone.is_set():
                 await exchange.write(piece)
                 piece = await process.stdout.read(1 << 16)
-            if not piece and await process.wait() not in _SUCCESS:
+            if not piece and await process.wait() not in success:
                 self._abort(exchange.request.conn)  # only this tells the client that a part is missing
             else:
                 exchange.end()

@@ -34,7 +34,7 @@ def snapshot(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_no_search_reveals_a_match_in_a_secret(snapshot: Path, tmp_path: Path, search: str) -> None:
     with served(site_of(snapshot, tmp_path / "state")) as console:
         assert NAME not in follow(console, f"/file/{search}")
-        assert NAME not in console.get(f"/file/{search}&as=json").body
+        assert json.loads(console.get(f"/file/{search}&as=json").body) == []
 
 
 def test_with_show_secrets_the_values_are_searched(snapshot: Path, tmp_path: Path) -> None:
