@@ -13,6 +13,7 @@ from urllib.parse import parse_qs
 import pytest
 
 from backstay.lab.demo import STORY, command_of, sample_cluster
+from tests.compat.test_console_default_state import console_of
 from tests.support.backups import two_copy_story
 from tests.support.backups.sample_repository import Cluster
 from tests.support.backups.two_copy_story import Story
@@ -90,7 +91,7 @@ def test_every_entry_point_agrees_with_kube_lost(story: Story, browser: Browser)
     story.tick()
     oldest, latest = (backup["id"] for backup in sorted(hosts.backups(extra=False), key=lambda backup: backup["time"]))
 
-    with hosts.console(hosts.key) as console:
+    with console_of(story, with_key=True) as console:
         page = browser.open(f"{console.base}/?token={console.links[-1]}")
 
         def go(target: str, *clicks: str) -> None:
@@ -141,7 +142,7 @@ def test_without_a_deletion_the_page_lists_the_changes_that_kube_lost_lists(stor
     for _ in range(2):
         story.hosts.wait(hours=1)
         story.hosts.must("run", "--now")
-    with story.hosts.console(story.hosts.key) as console:
+    with console_of(story, with_key=True) as console:
         page = browser.open(f"{console.base}/?token={console.links[-1]}")
         page.click("What was deleted?")
         assert check(page, lambda *words: story.json(*words, *story.keys))["changed"] == 1
@@ -192,6 +193,9 @@ def test_the_link_of_the_demo_and_the_pages_behind_it_agree_with_kube_lost(brows
                 page.click("See what was deleted")
                 assert "Namespace production was deleted" in page.text
                 assert totals(page)["deleted"] == deleted
+
+                page.go(page.evaluate("location.origin") + "/shop/object/deployments.apps/production/web")
+                assert "completed by backstay kube restore" in page.text and "unfinished" not in page.text
                 page.go("about:blank")
             finally:
                 console.terminate()

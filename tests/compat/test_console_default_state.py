@@ -28,7 +28,7 @@ PAGES = (
     "objects?kind=configmaps&ns=shop",
     "objects?q=marker&values=1",
     "keys?prefix=/menu",
-    "key?k=/menu",
+    "key?k=/menu&only=1",
     "size",
 )
 OMISSION = "The newest saved changes may be missing"
@@ -70,6 +70,7 @@ def test_pages_read_the_archive_and_show_its_time(day: Story) -> None:
             assert re.search(rf'as it was on <b><time datetime="[\d-]+T{time}Z"', page)
             assert "from the change archive" in page
 
+    with console_of(day, with_key=True) as console:
         error = console.get("/etcd/keys?at=2001-01-01T00:00").body
         assert "--at" not in text_of(error)
         (suggested,) = re.findall(r'href="([^"]+)">Show ', error)

@@ -15,6 +15,7 @@ from backstay.kube.compare import MISSING, FieldChange, compare_objects
 from backstay.kube.history.revisions import Event, ObjectRevision
 from backstay.kube.objects.revision_times import Moments
 from backstay.kube.printers.json_text import compact_json
+from backstay.kube.restore.conflicts import UNFINISHED
 from backstay.text.values import Revision
 
 _LAST = re.compile(r'\["([^"]+)"\]$|\.([^.\[\]]+(?:\[[^\]]*\])?)$')
@@ -94,11 +95,15 @@ def _version(
     time = read_stamp(entry.time or (estimate.before or estimate.after if estimate is not None else ""))
     authors = ", ".join(dict.fromkeys(writer_name(author.manager) for author in entry.authors))
     is_quiet = entry.event is Event.CHANGED and all(field.path.startswith(_QUIET) for field in entry.fields)
+    event = entry.event.value
+    was_unfinished = before is not None and any(author.manager == UNFINISHED for author in before.authors)
+    if was_unfinished and is_quiet and not entry.fields:  # a restore has put the former field managers back
+        event, authors, is_quiet = "completed", writer_name(UNFINISHED), False
     fields, more = first_fields(entry.fields)
     has_older = before is not None and before.object is not None and entry.object is not None
     return Version(
         entry.revision,
-        entry.event.value,
+        event,
         moment(time) if time is not None else "",
         authors,
         fields,

@@ -399,8 +399,7 @@ class Visit:
         backup = self.dataset.backup(state.backup)
         if backup is not None and state.at == state.backup:
             return Moment.of(backup)
-        # If the archive has no time for the revision, `state` falls back on the time of the backup.
-        time = state.time if state.is_archived and state.time != state.backup_time else None
+        time = state.time if state.is_archived else None
         if backup is None or "." in state.at:
             return Moment(state.at, 0, backup, time)
         return Moment(backup.at, state.revision, backup, time)

@@ -22,6 +22,7 @@ from backstay.console.responses import Options
 from backstay.history.last_backups import all_last_backups
 from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
 from backstay.kube.finalizers import is_gone
+from backstay.kube.history.accidents import Accident
 from backstay.kube.history.losses import Scope, present_in
 from backstay.kube.history.whole_state import LostObjects, StateChoice
 from backstay.kube.objects import Objects, Settings
@@ -232,6 +233,8 @@ class Site:
         _located(source, sources.access)
         with sources.chosen_state(source, SilentReporter(), at) as chosen:
             state = chosen.saved
+        if at and chosen.state.since is not None:  # the archive records only times before and after this revision
+            state = replace(state, time=None)
         if dataset.backup(state.backup) is None and source != dataset.source:
             self._read_other_copy(dataset, source)
         elif dataset.backup(state.backup) is None:
@@ -332,12 +335,15 @@ class Site:
         """Search a repository for the last incident before the state `live`, as `kube lost` does. Raises the errors of reading."""
         sources = self._with_its_etcd(dataset)
         present = present_in(live)
+        ends: dict[str, int] = {}
 
         def search_in(copy: Copy) -> StateChoice:
             with state_search(
                 copy.sources, copy.source, self._settings, SilentReporter(), history, self._keys
             ) as search:
-                return search.choose_for_comparison(Scope(namespace=namespace), present)
+                choice = search.choose_for_comparison(Scope(namespace=namespace), present)
+                ends[copy.source] = _end_of(choice.accident)
+                return choice
 
         with RecentHistory(sources, self._settings, self._keys, present) as history:
             copy, choice, _ = search_copies(copies_of(dataset.source, sources), search_in)
@@ -349,7 +355,7 @@ class Site:
         found = Incident(before, [lost for lost in (last, *choice.likely.passed_over) if lost.objects])
         if accident is None or not losses or last.objects:
             return found
-        after = "" if accident.last.is_in_gap else f"{before.partition('@')[0]}@{accident.last.revision + 1}"
+        after = f"{before.partition('@')[0]}@{ends[copy.source]}" if ends[copy.source] else ""
         return found._replace(undone=str(accident), after=after)
 
     def _with_its_etcd(self, dataset: Dataset) -> Sources:
@@ -379,6 +385,18 @@ class Site:
         source = dataset.source_of(at)
         with opened_objects(sources, source, settings, SilentReporter(), at=at, keys=self._keys) as objects:
             yield objects
+
+
+def _end_of(accident: Accident | None) -> int:
+    """Return the revision at which a deletion was complete, or 0 if it is unknown. A namespace is removed after its objects."""
+    if accident is None or accident.last.is_in_gap:
+        return 0
+    end = accident.last.revision + 1
+    for loss in accident.deletions.values():
+        if loss.object.identity.resource == "namespaces":
+            versions = accident.last.losses.objects.versions(loss.object.key)
+            end = next((one.revision for one in versions if one.object is None and one.revision >= end), end)
+    return end
 
 
 def _located(source: str, access: Access) -> tuple[str, Access]:

@@ -135,7 +135,11 @@ def _newer_state(visit: Visit) -> Moment | None:
 def _time(visit: Visit, state: State) -> datetime | None:
     """About when the shown objects existed, if the moment has no time itself. None for the present state of a running etcd."""
     is_now = visit.dataset.is_live and not visit.moment.revision
-    return None if is_now or visit.moment.time is not None else state.time
+    moment = visit.moment
+    if is_now or moment.time is not None or state.time is None:
+        return None
+    is_stale = moment.backup is not None and moment.is_after_backup and state.time < moment.backup.time
+    return None if is_stale else state.time  # no Lease has been renewed since the backup
 
 
 def _drop_after(visit: Visit) -> Drop | None:
