@@ -253,7 +253,8 @@ class Visit:
         found = [(f"← {short_moment(backup.time, shown.time)}", backup) for backup in before]
         found += [(f"{short_moment(backup.time, shown.time)} →", backup) for backup in after]
         links = [(label, self.here(at=backup.at, rev=None)) for label, backup in found]
-        if not after and (self.given("at") or self.given("rev")):
+        newest = self.dataset.newest
+        if not after and (newest is None or newest.revision != moment.number):
             links.append(("newest saved state →", self.here(at=None, rev=None)))
         return links
 

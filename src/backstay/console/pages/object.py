@@ -178,7 +178,8 @@ def _difference(
             next_step="go back to the previous page, and compare with a later revision",
         )
     with_status = bool(visit.given("status"))
-    changed = compare_objects(*(_compared(one.json or {}, with_status=False) for one in (older, obj)))
+    old, new = (_compared(one.json or {}, with_status=False) for one in (older, obj))
+    changed = compare_objects(old, new)
     authors = writer_names(writing_entries(older.json, obj.json, changed)) if changed else []
     before, after = (_compared(visit.shown(one).json or {}, with_status=with_status) for one in (older, obj))
     pairs = side_by_side(yaml_of(before).splitlines(), yaml_of(after).splitlines(), whole=bool(visit.given("whole")))
