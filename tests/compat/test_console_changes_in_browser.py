@@ -13,12 +13,12 @@ from urllib.parse import parse_qs
 import pytest
 
 from backstay.lab.demo import STORY, command_of, sample_cluster
-from tests.compat.test_console_default_state import console_of
 from tests.support.backups import two_copy_story
 from tests.support.backups.sample_repository import Cluster
 from tests.support.backups.two_copy_story import Story
 from tests.support.console.browser import PROGRAM, Browser, Page
 from tests.support.console.console_server import served, site_of
+from tests.support.console.story_console import console_of
 from tests.support.harness.peers import NOT_FOUND
 from tests.support.kubernetes import small_cluster
 from tests.support.kubernetes.small_cluster import made

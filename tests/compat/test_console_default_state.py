@@ -2,27 +2,21 @@
 
 import html
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 import pytest
 
-from backstay.cli.commands.console.site import made_site
-from backstay.cli.output.reporter import Reporting
-from backstay.kube.objects import Settings
-from backstay.resolve.connection_options import resolve
-from backstay.resolve.repositories import Access
-from backstay.resolve.sources import Sources
-from tests.compat import test_default_state
-from tests.compat.test_default_state import forget, newest_in, write
+from tests.support.backups import three_versions, two_copy_story
+from tests.support.backups.three_versions import forget, newest_in, write
 from tests.support.backups.two_copy_story import Story
 from tests.support.console.console_pages import follow, text_of
-from tests.support.console.console_server import ConsoleClient, served
+from tests.support.console.console_server import ConsoleClient
+from tests.support.console.story_console import console_of
+from tests.support.kubernetes import small_cluster
 
-etcd = test_default_state.etcd
-server = test_default_state.server
-story = test_default_state.story
-day = test_default_state.day
+etcd = small_cluster.etcd
+server = small_cluster.server
+story = two_copy_story.story
+day = three_versions.day
 
 PAGES = (
     "objects?kind=configmaps&ns=shop",
@@ -32,14 +26,6 @@ PAGES = (
     "size",
 )
 OMISSION = "The newest saved changes may be missing"
-
-
-@contextmanager
-def console_of(story: Story, *, with_key: bool = False) -> Iterator[ConsoleClient]:
-    environment = story.hosts.environment() | ({"BACKSTAY_IDENTITY": str(story.hosts.key)} if with_key else {})
-    sources = Sources(resolve({}, {}), Access.from_arguments((), environment))
-    with served(made_site("", sources, Settings(), Reporting()), environment) as console:
-        yield console
 
 
 def check(console: ConsoleClient, version: str, reason: str = "") -> None:

@@ -19,17 +19,17 @@ import pytest
 from backstay import errors, open_source
 from backstay.cli.app import build_root
 from backstay.testing import Etcd
-from tests.support.backups import two_copy_story
+from tests.support.backups import three_versions, two_copy_story
+from tests.support.backups.three_versions import forget, newest_in, write
 from tests.support.backups.two_copy_story import Story
 from tests.support.commands.command_parser import commands_with_at
 from tests.support.kubernetes import small_cluster
-from tests.support.kubernetes.small_cluster import made
 
 etcd = small_cluster.etcd
 server = small_cluster.server
 story = two_copy_story.story
+day = three_versions.day
 
-VERSIONS = ("night", "noon", "evening")
 NEWEST, BACKUP = "the newest saved state", "the latest backup"
 
 
@@ -54,10 +54,6 @@ class Reader(NamedTuple):
     """Whether it reads an older state if the latest backup cannot be decrypted. Otherwise it asks for the key."""
     success: int = 0
     """Its exit status for a complete answer. `kube audit`, for example, reports the plain Secrets of the test."""
-
-
-def newest_in(text: str) -> str:
-    return next((version for version in reversed(VERSIONS) if re.search(f"of-?{version}", text)), "")
 
 
 def command(line: str, state: str = NEWEST, *, falls_back: bool = True, success: int = 0) -> Reader:
@@ -136,35 +132,6 @@ READERS = [
 ]
 
 
-def write(story: Story, version: str) -> None:
-    name = f"of-{version}"
-    story.write("menu", name)
-    story.write(name, "marker" * 1000)
-    story.cluster.put(made("Secret", name))
-    story.cluster.client.kv.put(f"/registry/example.com/of{version}s/shop/a".encode(), b"{}")
-    story.cluster.client.kv.put(b"/menu", name.encode())
-
-
-@pytest.fixture
-def day(story: Story) -> Story:
-    """Two hosts with the repositories `near` and `far`. cp1 has made the latest backup, and has archived the changes of noon."""
-    story.cluster.client.kv.delete_range(b"/menu")
-    story.hosts.must("snapshot", "save", "empty.db", "--endpoints", story.server.etcd)
-    write(story, "night")
-    story.set_up(2)
-    write(story, "noon")
-    story.tick()
-    return story
-
-
-def forget(story: Story) -> None:
-    """Delete the versions from etcd, because some readers also read its history."""
-    for prefix in ("configmaps/shop/menu", "configmaps/shop/of-"):
-        story.cluster.remove(prefix)
-    story.cluster.client.kv.delete_range(b"/menu")
-    story.cluster.compact()
-
-
 def check(story: Story, expected: Callable[[Reader], tuple[str, int]], key: list[str], reason: str = "") -> None:
     """Compare every reader's version and exit status with `expected`. Exit status 3 must come with the `reason`."""
     forget(story)
@@ -235,7 +202,7 @@ def test_every_command_that_selects_a_state_is_in_the_table_or_manages_backups()
         "serve": "`served`, above",
         "recover": "test_one_timeline.py",
         "restore-keys": "test_restore_keys_history.py",
-        "console": "its pages",
+        "console": "test_console_default_state.py",
     }
     manages_backups = {"show", "verify", "kit", "drill", "hold add", "hold remove"}
     listed = set(commands_with_at(build_root()))

@@ -89,6 +89,8 @@ def _redirect_to_default(visit: Visit) -> None:
     candidates = [backup for backup in readable if not backup.is_extra][-2:] or readable[:1]
     if (drop := largest_drop(backups, visit.site.clock.now())) is not None:
         candidates.append(drop.before)
+        if not is_running and (lowest := drop.lowest_point(backups)) != backups[-1]:  # the keys may be back by now
+            _redirect(visit, Moment.of(drop.before), Moment.of(lowest))
     before = Moment.of(min(candidates, key=lambda backup: backup.time))
     if is_running or is_older(before, present):
         _redirect(visit, before, present)
