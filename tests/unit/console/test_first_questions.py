@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -27,7 +27,7 @@ from backstay.resolve.repositories import Access
 from backstay.resolve.status.repository import unconfigured_copy
 from tests.support.backups.copy_states import sample_state
 from tests.support.backups.sample_repository import Cluster, SampleRepository
-from tests.support.console.console_pages import text_of
+from tests.support.console.console_pages import follow, text_of
 from tests.support.console.console_server import ConsoleClient, served, site_of
 from tests.support.console.console_sites import NOW, backups, site_with
 
@@ -154,3 +154,20 @@ def test_the_earliest_time_of_a_deletion_is_not_called_its_time() -> None:
     assert changes._when(Moments("2026-12-24T10:00:00Z", "2026-12-24T10:00:05Z"), Moment(), Moment()).startswith(
         "On Thu 24 Dec"
     )
+
+
+def test_a_loss_of_keys_is_found_after_the_keys_were_written_again(tmp_path: Path) -> None:
+    (tmp_path / "near").mkdir()
+    repo, cluster = SampleRepository(LocalStore(tmp_path / "near"), plaintext=True, spill=tmp_path), Cluster()
+    keys = [b"/app/%d" % number for number in range(10)]
+    for hours in (3, 2, 1):
+        if hours == 2:
+            cluster.delete(*keys[1:])
+        else:
+            for key in keys:
+                cluster.put(key, b"1")
+        repo.now = datetime.now(UTC) - timedelta(hours=hours)
+        repo.back_up(cluster)
+        with served(site_of(tmp_path / "near", tmp_path / "state")) as console:
+            expected = "There is only one readable state" if hours == 3 else "9 keys were deleted"
+            assert expected in follow(console, f"/{name_of(console)}/changes")

@@ -84,6 +84,12 @@ def _redirect_to_default(visit: Visit) -> None:
             before = None  # the readable backups can still be compared
         if before is not None and (is_running or is_older(before, present)):
             _redirect(visit, before, present, search="1")
+    _redirect_by_key_counts(visit, present)
+
+
+def _redirect_by_key_counts(visit: Visit, present: Moment) -> None:
+    """Start before the largest recent loss of keys, or at the previous backup. This is for data that `kube lost` cannot search."""
+    is_running = present.is_running
     backups = visit.site.backups(visit.dataset)
     readable = [backup for backup in backups if backup.keys is not None]
     candidates = [backup for backup in readable if not backup.is_extra][-2:] or readable[:1]
