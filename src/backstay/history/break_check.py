@@ -109,9 +109,14 @@ class BreakCheck:
         found = self._compare(Compared(new=backup, memory=memory, comparison=stored), lambda _: False)
         if stored.outcome is Outcome.REVERTED:
             return self._after_revert(found, stored.other)
-        if stored.outcome is Outcome.BREAK and found.broken is None:
-            # The archive has shown the break, and a new lineage has begun. Or the host had only its `fallback`.
-            is_of_archive = bool(memory.remembered) and not self._share_lineage(memory.remembered[-1], backup)
+        # If the archive has shown the break, a new lineage has begun. A deletion alone does not start one, but a recovery does.
+        is_of_archive = any(
+            not self._share_lineage(last, backup) and not backup.state.recoveries_since(last.state)
+            for last in memory.remembered[-1:]
+        )
+        is_unexplained = found.broken is None or (found.broken.kind.is_deletion and is_of_archive)
+        if stored.outcome is Outcome.BREAK and is_unexplained:
+            # Without a new lineage, the host had only its `fallback`.
             kind = BreakKind.CHANGES_LOST if is_of_archive else BreakKind.OTHER_HISTORY
             broken = Break(kind, f"the backup {backup.name} has found that")
             return replace(found, previous=stored.other, broken=broken, after_last=broken)
@@ -148,10 +153,14 @@ class BreakCheck:
         )
 
     def _compare_with_archive(self, found: Compared) -> Compared:
-        """etcd may continue the last backup, and still lack later changes."""
-        last = found.last
-        if last is None or found.broken is not None:
+        """Check for lost changes after the last backup, which etcd may still continue.
+
+        That loss takes precedence over a mass deletion, whose hold would end as soon as the deleted keys are back.
+        """
+        if found.last is None or (found.broken is not None and not found.broken.kind.is_deletion):
             return found
+        # A deletion is counted from the last regular backup, but the archive follows the newest one.
+        last = found.memory.remembered[-1] if found.memory.remembered else found.last
         # Leaving an empty backup is no break. The member may have rejoined the cluster of an earlier backup, too.
         if found.has_left_history and not all(backup.fingerprint().is_empty for backup in found.memory.remembered):
             return found
@@ -163,7 +172,7 @@ class BreakCheck:
             return found
         broken = Break(BreakKind.CHANGES_LOST, evidence)
         _log.info("after the backup %s: %s", last.name, broken)
-        return replace(found, broken=broken, after_last=broken, has_left_history=True)
+        return replace(found, last=last, previous=last.name, broken=broken, after_last=broken, has_left_history=True)
 
     def _after_revert(self, found: Compared, forgotten: str) -> Compared:
         broken = revert_break(found.new.state, self.ledger.id_of(forgotten), forgotten, self.max_key_loss)
