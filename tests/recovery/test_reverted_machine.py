@@ -9,10 +9,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from backstay.etcd import Client, ConnectionOptions
+from backstay.history.break_check import BreakCheck
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from tests.support.backups.reverted_etcd import LOST, ORDERS, RevertedEtcd, reverted_etcd
@@ -176,6 +178,50 @@ def test_a_second_revert_to_the_same_snapshot_is_held_too(machine: RevertedEtcd,
     assert len(machine.holds()) == 2
     assert "/latest/0" in machine.restored_keys("--at", f"{saved:%Y-%m-%dT%H:%M:%SZ}")
     machine.require_archive_continues()
+
+
+@pytest.mark.parametrize("last_backup", ["regular", "extra", "regular, and the next one crashes"])
+def test_a_mass_deletion_after_the_revert_does_not_hide_the_lost_changes(
+    machine: RevertedEtcd, last_backup: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    machine.set_up()
+    machine.write("/many/", 150)
+    machine.hosts.must("backup")
+    if last_backup == "extra":
+        machine.write("/morning/", 2)
+        machine.compact()
+        machine.run_timers()
+        assert len(machine.hosts.backups(extra=True)) == 1
+        machine.hosts.wait(hours=1)
+    machine.save_orders()
+    machine.revert(with_state=True)
+    with Client(ConnectionOptions.of([machine.etcd.endpoint])) as client:
+        client.kv.delete_range(b"/many/", range_end=b"/many0")
+    if "crashes" in last_backup:
+        with monkeypatch.context() as patch:
+            patch.setattr(BreakCheck, "finish", Mock(side_effect=RuntimeError))
+            assert machine.hosts.type("backup").status != 0
+    machine.run_timers(2)
+    machine.write("/many/", 150)
+    machine.hosts.wait(hours=13)
+    machine.run_timers()
+    if "crashes" in last_backup:  # the failed backup sends additional alerts
+        assert LOST in machine.subjects()
+    else:
+        assert machine.subjects() == [LOST]
+    machine.require_reported_loss()
+
+
+def test_a_compaction_does_not_take_the_new_history_for_the_saved_one(machine: RevertedEtcd) -> None:
+    machine.set_up()
+    machine.save_orders()
+    with Client(ConnectionOptions.of([machine.etcd.endpoint])) as client:
+        saved = client.kv.range(b"/").header.revision
+    machine.revert(with_state=False)
+    machine.write("/after/", ORDERS + 4)
+    (machine.hosts.root / "near").rename(machine.hosts.root / "unmounted")
+    said = machine.hosts.type("ctl", "compaction", saved, "--endpoints", machine.etcd.endpoint)
+    assert said.status != 0 and "--allow-unsaved" in said.err
 
 
 def test_the_held_state_outlives_the_retention_period(machine: RevertedEtcd) -> None:

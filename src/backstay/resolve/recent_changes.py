@@ -77,17 +77,10 @@ def save_before_compaction(
 
 def _was_saved_before(cluster: Cluster, access: Access, options: ConnectionOptions, revision: int) -> bool:
     """Check whether an earlier run of this host has saved `revision`, so that the compaction drops no unsaved change."""
-    from backstay.backups.archive.status_files import read_reports
-    from backstay.backups.create.host_state import furthest_point
-    from backstay.etcd.change_stream import newest_revision
+    from backstay.backups.archive.saved_history import is_history_saved
 
-    saved = [report.revision for report in read_reports(access.state_directory, cluster.name).values()]
-    if (point := furthest_point(access.state_directory, cluster.name)) is not None:
-        saved.append(point.revision)
-    with suppress(errors.BackstayError), Client(options) as client:
-        newest = newest_revision(client.kv)
-        return any(revision <= one <= newest for one in saved)  # a higher one belongs to a history that etcd has left
-    return False
+    state = access.state_directory
+    return is_history_saved(state, cluster.name, options, revision, clock=SystemClock(), scratch=access.scratch())
 
 
 def _is_archived(cluster: Cluster) -> bool:

@@ -11,5 +11,6 @@ root_backup    the last backup of this host, which the batches continue
 daily_backup   makes a backup if nobody else has made one for a day
 store_keys     ends the history if the last backup does not name the key of a newer value
 lost_changes   compares the next backup with the batches, to find changes that etcd has lost
+saved_history  checks whether a compaction would drop only changes that this host has saved
 spool_reader   gives the records of the batches to the next backup
 """

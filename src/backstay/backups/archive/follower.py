@@ -193,11 +193,7 @@ class Follower:
 
         Raises `HistoryEndsError` as `catch_up` does, and the errors of etcd. `MEMBER_LAGS` means that `seconds` did not suffice.
         """
-        end = self._resume().end
-        deadline = self._clock.monotonic() + seconds
-        while self._members.read(end, self._intervals.poll) is None:
-            if self._clock.monotonic() >= deadline:
-                raise errors.MEMBER_LAGS.error(f"etcd did not send revision {end.revision} within {seconds:g} seconds")
+        self._members.require_continued(self._resume().end, seconds)
 
     def _resume(self) -> Tail:
         """Upload the batches of earlier runs, and return the tail after them. Raises `HistoryEndsError`."""

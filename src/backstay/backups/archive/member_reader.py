@@ -99,6 +99,13 @@ class Members(Closing):
             self._use_next()
             raise
 
+    def require_continued(self, end: End, seconds: float) -> None:
+        """Check that etcd's history contains `end`. Raises as `read` does, and `MEMBER_LAGS` if that takes more than `seconds`."""
+        deadline = self._clock.monotonic() + seconds
+        while self.read(end, self._intervals.poll) is None:
+            if self._clock.monotonic() >= deadline:
+                raise errors.MEMBER_LAGS.error(f"etcd did not send revision {end.revision} within {seconds:g} seconds")
+
     def watch_from_now(self) -> None:
         """Begin to read before a backup is made, so that no second and no revision after its snapshot is missed."""
         self.close()

@@ -78,9 +78,18 @@ def furthest_point(state: Path, cluster: str) -> RememberedPoint | None:
     """The point of `cluster` with the highest revision that the state directory records, or None."""
     found: list[RememberedPoint] = []
     with contextlib.suppress(OSError, errors.BackstayError):
-        for directory in [path for path in state.iterdir() if re.fullmatch(object_names.REPOSITORY, path.name)]:
-            found += WriterState(state, directory.name, LocalDisk()).remembered(cluster)
+        for writer in writer_states(state):
+            found += writer.remembered(cluster)
     return max(found, default=None)
+
+
+def writer_states(state: Path) -> list[WriterState]:
+    """Return the state of each repository in the state directory, or an empty list if that directory cannot be read."""
+    try:
+        names = sorted(path.name for path in state.iterdir())
+    except OSError:
+        return []
+    return [WriterState(state, name, LocalDisk()) for name in names if re.fullmatch(object_names.REPOSITORY, name)]
 
 
 class WriterState:
