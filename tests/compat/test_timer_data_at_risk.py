@@ -145,6 +145,7 @@ def test_the_printed_commands_rebuild_a_lost_repository_but_not_below_an_empty_m
         hosts.must("run", "--now", host=name)
     site.tick()
     shutil.rmtree(hosts.root / "near")
+    site.tick()
 
     advice = next(one["remedy"] for one in site.status()["findings"] if one["code"] == "copy-unreachable")
     assert advice.index("mount") < advice.index("destroyed")
@@ -167,6 +168,23 @@ def test_the_printed_commands_rebuild_a_lost_repository_but_not_below_an_empty_m
         hosts.must("run", "--now", host=name)
     assert hosts.must("status").startswith("OK")
     hosts.must("restore", hosts.root / "near", "--to", "restored.db", "--identity", hosts.key)
+
+
+def test_a_lost_repository_is_not_filled_with_a_copy_of_another_one_of_the_cluster(site: Site) -> None:
+    hosts = site.hosts
+    site.set_up(ONE)
+    far = hosts.root / "far"
+    hosts.must("config", "add", "--to", f"far={far}")
+    shutil.rmtree(far)
+    far.mkdir()
+    for words in (("near", "far"), ("near", "far", "--dry-run"), (hosts.root / "near", far)):
+        said = hosts.type("copy", *words)
+        assert said.status == 2 and "backstay init far --root-key KIT" in said.err
+    assert not any(far.iterdir())
+    hosts.must("init", "far", "--root-key", next(hosts.key.parent.glob("recovery-*")))
+
+    (hosts.root / "mirror").mkdir()
+    hosts.must("copy", "near", hosts.root / "mirror")
 
 
 def test_a_summary_is_not_ok_if_the_saved_changes_of_a_cluster_are_old(site: Site) -> None:

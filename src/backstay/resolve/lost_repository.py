@@ -3,22 +3,19 @@
 The share may only be unmounted, so the advice covers that cause first. `init` is harmless in that case, because it refuses a
 location that is not empty or lies below a configured mount point that is not mounted.
 
-The advice is not to `copy` another repository there. The copy would have the same ID as its source, and other hosts would take
-the two for one repository that is rolled back again and again.
+`copy` refuses to fill the location from another repository of the cluster. The copy would have the same ID as its source, and
+other hosts would take the two for one repository that is rolled back again and again.
 """
 
-import re
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.host_state import WriterState, writer_states
 from backstay.config.model import Configuration
-from backstay.durable import LocalDisk
 from backstay.errors.suggest import OWN, advice, suggest
-from backstay.repository import object_names
 from backstay.repository.repository import Repository, open_repository
 
 
@@ -50,10 +47,28 @@ def explain_lost_repository(problem: errors.BackstayError, name: str, lost: Repo
         problem.next_step = advice("{}. Then run `{}` on each of the other hosts", problem.next_step, admit)
 
 
+def refuse_shared_id(configuration: Configuration, source: str, target: str) -> None:
+    """Raise `USAGE` if a cluster backs up to both of these repositories, because a copy would give them the same ID."""
+    shared = [
+        cluster.name for cluster in configuration.clusters_of(target) if cluster in configuration.clusters_of(source)
+    ]
+    if shared:
+        raise errors.USAGE.error(
+            f"nothing was copied, because the cluster {shared[0]} backs up to both {source} and {target}",
+            why="a copy has the same ID as its source, so other hosts would report the two repositories as rolled back",
+            next_step=advice(
+                "if {} has been destroyed, create it again with `{}`, where KIT is the recovery kit. To keep a copy of {}, "
+                "choose a location that does not receive backups",
+                target,
+                suggest(OWN, "backstay init {} --root-key KIT", target),
+                source,
+            ),
+        )
+
+
 def _writers_at(state: Path, clusters: list[str], location: str) -> Iterator[tuple[datetime, WriterState]]:
     """Yield the time of each remembered backup at `location`, with this host's state of its repository."""
-    for directory in state.iterdir():
-        if re.fullmatch(object_names.REPOSITORY, directory.name):
-            writer = WriterState(state, directory.name, LocalDisk()).at(location)
-            backups = (backup for cluster in clusters for backup in writer.last_backups(cluster).read())
-            yield from ((backup.time, writer) for backup in backups if backup.location == location)
+    for original in writer_states(state):
+        writer = original.at(location)
+        backups = (backup for cluster in clusters for backup in writer.last_backups(cluster).read())
+        yield from ((backup.time, writer) for backup in backups if backup.location == location)

@@ -17,6 +17,7 @@ from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.journal import CopyMemory, RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.create.host_state import writer_states
 from backstay.blobs.interface import list_after
 from backstay.durable import LocalDisk
 from backstay.durable.notes import read_note, write_note
@@ -45,7 +46,7 @@ class _Check:
 
     time: datetime
     on_host: str
-    """A digest of the damage reports in the state directory."""
+    """A digest of the damage reports and the repository IDs in the state directory."""
     in_repository: str = ""
     """A digest of the damage reports, the missing files and the recent verification results in the repository."""
     has_failed: bool = False
@@ -64,7 +65,7 @@ class CorruptionWatch:
         self, copies: Sequence[RepositoryCopy], memory: RunMemory, now: datetime, *, at_once: bool
     ) -> dict[str, CopyState]:
         """Return the state of each repository that has new evidence. One that cannot be read is skipped."""
-        checks, on_host = self._load(), self._reports_on_host()
+        checks, on_host = self._load(), self._evidence_on_host()
         due = [copy for copy in copies if at_once or self._is_due(copy.name, checks.get(copy.name), on_host, now)]
         if not due:
             return {}
@@ -90,12 +91,13 @@ class CorruptionWatch:
             return True
         return not timedelta(0) <= now - last.time < _PAUSE
 
-    def _reports_on_host(self) -> str:
+    def _evidence_on_host(self) -> str:
+        """Return a digest that changes if a command on this host reports damage, or creates a lost repository again."""
         reports: list[Path] = []
         with suppress(OSError):
             for pattern in (f"*/{DAMAGE_REPORTS}**/*", f"*/copies/*/{DAMAGE_REPORTS}**/*"):
                 reports += file_status.glob(self._state, pattern)
-        return _digest(sorted(reports))
+        return _digest((sorted(reports), [writer.directory for writer in writer_states(self._state)]))
 
     def _load(self) -> dict[str, _Check]:
         try:

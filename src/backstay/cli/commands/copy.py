@@ -13,6 +13,7 @@ from backstay.backups.copy.transfer import CopyReport, copy_repository
 from backstay.backups.create.host_state import StateOfCopy
 from backstay.backups.create.kit_text import recovery_line
 from backstay.backups.retention.object_lock import lock_again, lock_copy, lock_earlier, lock_held
+from backstay.blobs.interface import BlobStore
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.json_yaml import Plain
@@ -21,8 +22,10 @@ from backstay.cli.output.tables import pairs
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, Command, suggest
+from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.trust.update import hosts_with_backups
+from backstay.resolve.lost_repository import refuse_shared_id
 from backstay.resolve.repositories import Access, full_location, opened_destination
 from backstay.resolve.repository_move import Move, plan_move, remove_former_slots, switch_to_copy
 from backstay.resolve.repository_names import Named, look_up
@@ -64,6 +67,7 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
         call.opened() as opened,
         opened_destination(location, target_access) as destination,
     ):
+        _check_first_copy(call, location, destination)
         if call.dry_run:
             plan = make_plan(opened, read_catalogue(opened).require_sound(), destination)
             progress.finish()
@@ -95,6 +99,13 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
         if report.damaged_batches or kept_slots or (unlocked and is_lock_required)
         else ExitStatus.OK
     )
+
+
+def _check_first_copy(call: RepositoryCall, location: str, destination: BlobStore) -> None:
+    """Raise `USAGE` if `destination` is empty, and a cluster backs up to both it and the source."""
+    configuration = call.access.find_configuration()
+    if configuration is not None and not any(destination.list(object_names.TRUST)):
+        refuse_shared_id(configuration, call.access.storage_name(call.location), call.access.storage_name(location))
 
 
 def _offer_switch(call: RepositoryCall, report: CopyReport, target: str) -> None:
