@@ -106,6 +106,12 @@ def _claim(claim: Callable[[TurnNotes, SigningKey], Claim | None], copy: Reposit
 def auth_state(options: ConnectionOptions) -> str | None:
     """Return a text that changes with every change to users and roles, or None if etcd does not report their revision."""
     options = replace(options, dial_timeout_seconds=_ASK_SECONDS, command_timeout_seconds=_ASK_SECONDS)
+    values = (outcome(partial(read_metric, options, one, "etcd_debugging_auth_revision")) for one in options.endpoints)
+    revision = max((value for value in values if isinstance(value, float)), default=None)
+    from_metric = None if revision is None else _state_text(round(revision), is_enabled=False)
+    if from_metric == NEVER_USED:
+        return from_metric
+    # Only AuthStatus shows whether authentication is enabled, but each call adds an entry to etcd's WAL.
     with Client(options) as client:
         version = _minor_version(client.maintenance.status().version)
         if version == _WITH_AUTH_STATUS and len(client.cluster.members(linearizable=False).members) > 1:
@@ -113,9 +119,7 @@ def auth_state(options: ConnectionOptions) -> str | None:
         if version >= _WITH_AUTH_STATUS:
             status = client.auth.status()
             return _state_text(status.revision, is_enabled=status.is_enabled)
-    values = (outcome(partial(read_metric, options, one, "etcd_debugging_auth_revision")) for one in options.endpoints)
-    revision = max((value for value in values if isinstance(value, float)), default=None)
-    return None if revision is None else _state_text(round(revision), is_enabled=False)
+    return from_metric
 
 
 def _cluster_version(options: ConnectionOptions) -> tuple[int, ...]:
