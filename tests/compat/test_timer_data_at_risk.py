@@ -123,6 +123,13 @@ def test_a_corrupt_backup_is_replaced_and_stays_listed(site: Site, names: Sequen
     assert "verification-failed" in site.hosts.type("status").out
 
 
+def test_the_timer_notices_that_no_private_key_opens_the_newest_backup(site: Site) -> None:
+    site.set_up(ONE)
+    shutil.rmtree(site.hosts.root / "near/keys")
+    site.tick()
+    site.hosts.must("restore", site.hosts.root / "near", "--to", "restored.db", "-i", site.hosts.key, host="laptop")
+
+
 def test_the_timer_notices_deleted_data_files_by_itself(site: Site) -> None:
     site.set_up(ONE)
     for file in site.data_files():

@@ -146,7 +146,14 @@ def _missing_files(repository: Repository, point: Manifest) -> list[str]:
             return False
 
     largest = sorted(point.of_kind(*ESSENTIAL), key=lambda run: run.size, reverse=True)[:_MOST_FILES]
-    return [run.name for run in largest if not is_stored(run)]
+    return [run.name for run in largest if not is_stored(run)] + _missing_key_slots(repository, point)
+
+
+def _missing_key_slots(repository: Repository, point: Manifest) -> list[str]:
+    """Return the key slots of each data key that has none left. Single slots are deleted when a recipient is removed."""
+    directories = {slot.name.rpartition("/")[0] for slot in point.slots}
+    empty = {directory for directory in directories if not any(repository.store.list(f"{directory}/"))}
+    return [slot.name for slot in point.slots if slot.name.rpartition("/")[0] in empty]
 
 
 def _report_missing_files(repository: Repository, backup: str) -> None:
