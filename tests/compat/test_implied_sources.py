@@ -34,6 +34,12 @@ def test_diff_compares_the_latest_backup_with_the_running_etcd(story: Story) -> 
     assert said.status == 3 and "shop/archived" in said.out
 
 
+def test_lost_finds_the_configured_etcd_for_the_path_of_a_configured_repository(story: Story) -> None:
+    story.set_up()
+    story.write("unsaved", "evening")
+    assert "shop/unsaved" in story.hosts.must("kube", "lost", "--from", story.hosts.root / "near", "--to", "live")
+
+
 def test_a_custom_type_is_not_taken_for_a_file(story: Story) -> None:
     names = {"plural": "widgets", "singular": "widget", "kind": "Widget"}
     spec = {

@@ -24,6 +24,7 @@ from backstay.resolve.clusters import host_root, listens, reach
 from backstay.resolve.legacy_history import legacy_files, modification_time, with_legacy_key
 from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repository_names import configured_cluster
+from backstay.resolve.retention_policy import with_entry_of
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import decrypted
 from backstay.runtime.clock import SystemClock
@@ -165,7 +166,7 @@ def sources_of_cluster(sources: Sources, source: str) -> Sources:
     """`sources` with the etcd and the state directory that backstay.toml has for the repository `source`."""
     if (repository := find_repository(source, sources.access)) is None:
         return sources
-    _, _, access = repository
-    if (cluster := configured_cluster(access.named, sources.cluster)) is not None:
+    location, _, access = repository
+    if (cluster := configured_cluster(with_entry_of(location, access).named, sources.cluster)) is not None:
         sources = replace(sources, connection=configured_connection(cluster, sources.connection, access.environment))
     return replace(sources, access=replace(sources.access, state_directory=access.state_directory))
