@@ -103,12 +103,13 @@ def test_an_old_line_counts_no_more(hosts: Hosts) -> None:
     assert "sudo backstay recover --stand-by --for cp1" in problem
 
 
-def test_a_line_from_a_released_version_allows_a_bootstrap_where_it_is_safe(hosts: Hosts) -> None:
-    """One host stands by and the third is lost: as the first guide has it."""
-    line = re.sub(r" at=\S+", "", stand_by(hosts, "cp2"))
-    assert line.endswith("state=standing-by")
+def test_a_vote_counts_only_with_its_time(hosts: Hosts) -> None:
+    """One host stands by and the third is lost. A vote without a time would never expire."""
+    line = stand_by(hosts, "cp2")
     first = hosts["cp1"]
-    assert recover(first, "--from", first.data, "--gone", "cp3", *lines(line))["next_hosts"] == ["cp2"]
+    options = ("--from", first.data, "--gone", "cp3")
+    assert "cp2 could start again" in refused(first, *options, *lines(re.sub(r" at=\S+", "", line)))
+    assert recover(first, *options, *lines(line))["next_hosts"] == ["cp2"]
 
 
 def test_a_host_that_comes_back_during_the_recovery_stops_the_founder(
