@@ -199,15 +199,19 @@ class Lacks:
                 continue
             for subject in _subjects_of_binding(binding):
                 if (account := accounts.get(subject)) is not None and self._is_missing(reference):
-                    is_revoked = planned is not None and reference in self._wanted.revoked
-                    fate = "was deleted before the incident" if is_revoked else "is not selected"
-                    yield Lack(
-                        reference=reference,
-                        user=users[account],
-                        why=f"it gave rights to {account}, and {fate}",
-                        remedy=self._remedies.by_naming(binding.identity),
-                        is_revoked=is_revoked and users[account] != account,
-                    )
+                    yield self._missing_binding(binding, account, users[account])
+
+    def _missing_binding(self, binding: KubernetesObject, account: Reference, user: Reference) -> Lack:
+        reference = Reference.to(binding.identity)
+        is_revoked = reference in self._steps and reference in self._wanted.revoked
+        fate = "was deleted before the incident" if is_revoked else "is not selected"
+        return Lack(
+            reference=reference,
+            user=user,
+            why=f"it gave rights to {account}, and {fate}",
+            remedy=self._remedies.by_naming(binding.identity),
+            is_revoked=is_revoked and user != account,
+        )
 
     def _is_missing(self, reference: Reference) -> bool:
         return is_gone(self._living.referred(reference))

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 
+from backstay.errors.suggest import Command, arguments, fragment
+from backstay.kube.access_control import requires_name
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, creator_of
 from backstay.kube.export.exclusions import is_record
@@ -12,6 +14,7 @@ from backstay.kube.export.references import Reference, definition_of
 from backstay.kube.objects import Objects
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.remedies import full_name_of
+from backstay.kube.restore.steps import OtherLosses
 from backstay.kube.values import Identity, KubernetesObject
 from backstay.text.plural import counted
 
@@ -53,10 +56,19 @@ def naming(objects: Sequence[KubernetesObject]) -> list[str]:
     return [full_name_of(identity) for identity in _outermost(objects)]
 
 
-def uncovered(objects: Sequence[KubernetesObject], named: Sequence[KubernetesObject]) -> list[Identity]:
-    """Return the `objects` that a restore of `named` does not select."""
-    selected = _outermost(named)
-    return [identity for identity in _outermost(objects) if identity not in selected]
+def with_commands(
+    missing: list[KubernetesObject], restore: Command, revoked: Set[Reference], *, is_same_accident: bool
+) -> OtherLosses:
+    """Describe the `missing` objects: one command for most, and one each for those that could grant access."""
+    ordinary = [obj for obj in missing if not requires_name(obj.identity) and Reference.to(obj.identity) not in revoked]
+    selected = _outermost(ordinary)
+    withheld = [identity for identity in _outermost(missing) if identity not in selected]
+    return OtherLosses(
+        objects=missing,
+        command=fragment("{} {}", restore, arguments(naming(ordinary))) if ordinary else "",
+        is_same_accident=is_same_accident,
+        withheld=[(identity, fragment("{} {}", restore, full_name_of(identity))) for identity in withheld],
+    )
 
 
 def summary(objects: Sequence[KubernetesObject]) -> str:

@@ -9,14 +9,12 @@ from collections.abc import Iterable, Iterator, Set
 from contextlib import suppress
 
 from backstay import errors
-from backstay.errors.suggest import advice
-from backstay.kube.access_control import requires_name
 from backstay.kube.api_server import Endpoint, Served
 from backstay.kube.api_server.client import TypeUnavailable
 from backstay.kube.compare import FieldChange, compare_objects
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.creators import Creator, controller_of, creator_of, why_not_needed
-from backstay.kube.export.drift import drift, is_authored, written_fields
+from backstay.kube.export.drift import is_authored, written_fields
 from backstay.kube.export.facts import look_up, namespaces_being_deleted, restores_pod, selects_pods, status_is_data
 from backstay.kube.export.references import (
     Reference,
@@ -71,6 +69,7 @@ from backstay.kube.restore.step_patches import StepPatches
 from backstay.kube.restore.steps import Action, Cause, Plan, Step
 from backstay.kube.restore.storage_steps import StorageSteps
 from backstay.kube.restore.stuck_deletions import report_if_stuck
+from backstay.kube.restore.withheld_access import WithheldAccess
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.kube.volume_snapshots import (
@@ -127,11 +126,6 @@ class Planner:
         self._patches = StepPatches(self._patcher, objects, living, self.context, patchable)
         self._single_overwritten = self._references(overwrite if self._is_undo else wanted.overwritten)
         self._steps: dict[Reference, Step] = {}
-        self._selected: set[bytes] = set()
-        self._revoked: frozenset[Reference] = frozenset()
-        """The selected objects whose access was revoked just before the incident."""
-        self._withheld: dict[Reference, tuple[KubernetesObject, str]] = {}
-        """The objects that are only listed, each with the reason."""
         self._referred: dict[Reference, None] = {}
         """The objects that other objects need, in the order in which they were found."""
         self._called: set[Reference] = set()
@@ -147,8 +141,7 @@ class Planner:
         Raises `PATCH_INVALID`.
         """
         chosen = list(choose(self._objects, self._wanted))
-        self._selected = {obj.key for obj in chosen}
-        self._revoked = self._wanted.revoked.intersection(Reference.to(obj.identity) for obj in chosen)
+        self._access = WithheldAccess(chosen, self._wanted.revoked, self._named, self._living, self.context)
         for obj in chosen:
             self._consider(obj)
         self._add_dependents(self._steps.values())
@@ -162,7 +155,8 @@ class Planner:
             )
         for second in filter(self._make_body, self._storage.second_contents):
             self._steps[second.reference] = second
-        self._add_withheld()
+        for withheld in self._access.steps():
+            self._steps.setdefault(withheld.reference, withheld)
         self._add_unselected()
         self._patcher.require_all_used()
         plan = Plan(sorted(self._steps.values(), key=lambda planned: (rank(planned.identity), planned.identity)))
@@ -171,7 +165,7 @@ class Planner:
         settle_unreadable(plan, self._living)
         hold_back_blocked(plan)
         drop_surplus_pods(plan)
-        plan.warnings += [*self._patcher.warnings(), *self._services_without_pods(plan)]
+        plan.warnings += [*self._patcher.warnings(), *self._remedies.for_called_services(plan, self._called)]
         for step in plan.steps:
             self._settle_links(step)
             self._storage.report_deleted_data(step, self._steps)
@@ -310,32 +304,12 @@ class Planner:
         self._called.update(services)
         self._referred.update(dict.fromkeys(services))
 
-    def _why_withheld(self, obj: KubernetesObject, *, is_needed: bool) -> str:
-        """Return why restoring the object could grant access that the user has not asked for, or an empty string."""
-        reference = Reference.to(obj.identity)
-        if reference in self._named:
-            return ""
-        if reference in self._wanted.revoked and not is_needed:
-            return "deleted before the incident, so this access may have been revoked on purpose"
-        if requires_name(obj.identity) and obj.key not in self._selected:
-            living = self._living.referred(reference)
-            if is_gone(living) or drift(obj.identity, obj.json or {}, living or {}, self.context):
-                return "outside the selection, this kind is restored only by name"
-        return ""
-
-    def _add_withheld(self) -> None:
-        for reference, (obj, why) in self._withheld.items():
-            if reference not in self._steps:
-                step = self._steps[reference] = Step(obj.identity, Action.LEAVE, is_withheld=True)
-                step.leave_out(why, self._living.referred(reference))
-
     def _consider(self, obj: KubernetesObject, *, is_dependency: bool = False, is_needed: bool = False) -> None:
         """Add the step for one object."""
         identity, reference = obj.identity, Reference.to(obj.identity)
         if reference in self._steps or self._wanted.excluded.has(identity):
             return
-        if why_withheld := self._why_withheld(obj, is_needed=is_needed):
-            self._withheld[reference] = obj, why_withheld
+        if self._access.withhold(obj, is_needed=is_needed):
             return
         why, creator = self._origin(obj)
         step = self._steps[reference] = Step(identity, Action.LEAVE, stored=obj.json or {}, creator=creator)
@@ -427,15 +401,11 @@ class Planner:
     def _refer_to_needs(self, step: Step) -> None:
         identity, stored = step.identity, step.stored
         step.owners = tuple(self._owners(identity, stored))
-        # An object that has survived does not justify restoring access that was revoked.
-        has_survived = text(step.living, "metadata", "uid") == text(stored, "metadata", "uid") and not step.was_missing
-        skipped = self._revoked if has_survived else frozenset()
-        self._referred.update((needed, None) for needed in needs(identity, stored) if needed not in skipped)
+        self._referred.update(dict.fromkeys(self._access.justified(step, needs(identity, stored))))
         self._refer_to_services(identity.group, stored)
-        self._referred.update((used, None) for used in uses(identity, stored) if used not in skipped)
-        if (
-            identity.group_resource == "statefulsets.apps"
-        ):  # also of former replicas, or scaling up would make empty ones
+        self._referred.update(dict.fromkeys(self._access.justified(step, uses(identity, stored))))
+        # Include the claims of former replicas, or scaling up would create empty ones.
+        if identity.group_resource == "statefulsets.apps":
             heads = self._objects.heads(Choice(self._objects.find(_CLAIMS), identity.namespace))
             claims = (head.identity for head in heads if is_claim_of_a_replica(identity, stored, head.identity.name))
             self._referred.update(dict.fromkeys(map(Reference.to, claims)))
@@ -602,17 +572,6 @@ class Planner:
 
     def _stays_missing(self, reference: Reference) -> bool:
         return self._is_excluded(reference) and is_gone(self._living.referred(reference))
-
-    def _services_without_pods(self, plan: Plan) -> Iterator[str]:
-        """Warnings about Services that are restored only because the API server calls them."""
-        for step in plan.of(Action.CREATE):
-            if step.reference in self._called and step.is_dependency:
-                yield advice(
-                    "{} is restored too, because a webhook or an aggregated API needs it. If the server behind it is gone as "
-                    "well, restore that with `{}`",
-                    str(step.reference),
-                    self._remedies.of_namespace(step.identity.namespace),
-                )
 
     def _settle_links(self, step: Step) -> None:
         """Plan to connect an object that has outlived its owner or its claim with the restored one."""

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence, Set
 
 from backstay.errors.suggest import Command, advice, arguments, fragment, options
 from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator
+from backstay.kube.export.references import Reference
 from backstay.kube.restore.selection import Wanted
-from backstay.kube.restore.steps import Plan, Step
+from backstay.kube.restore.steps import Action, Plan, Step
 from backstay.kube.values import Identity
 
 
@@ -42,6 +43,17 @@ class Remedies:
         return fragment(
             "{}{}{}", self.same_command, options("--replace", replaced), options("--overwrite", overwritten)
         )
+
+    def for_called_services(self, plan: Plan, called: Set[Reference]) -> Iterator[str]:
+        """Yield a warning for each Service that is restored only because the API server calls it."""
+        for step in plan.of(Action.CREATE):
+            if step.reference in called and step.is_dependency:
+                yield advice(
+                    "{} is restored too, because a webhook or an aggregated API needs it. If the server behind it is gone as "
+                    "well, restore that with `{}`",
+                    str(step.reference),
+                    self.of_namespace(step.identity.namespace),
+                )
 
     def argument(self, identity: Identity) -> str:
         """The name of an object in the same command."""

@@ -9,8 +9,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import Command, arguments, fragment
-from backstay.kube.access_control import requires_name
+from backstay.errors.suggest import Command, fragment
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.export.creators import Creator
 from backstay.kube.export.drift import drift
@@ -32,15 +31,15 @@ from backstay.kube.restore.helm_releases import keep_releases_whole
 from backstay.kube.restore.live_objects import Forecast, Living
 from backstay.kube.restore.object_writer import Writer
 from backstay.kube.restore.obstacles import ObstacleSearch, after_removal, hold_outgrown_claims
-from backstay.kube.restore.other_losses import absent_objects, is_missed, naming, uncovered, without_leftovers
+from backstay.kube.restore.other_losses import absent_objects, is_missed, with_commands, without_leftovers
 from backstay.kube.restore.overwrites import mark_later_work, offered_overwrites
 from backstay.kube.restore.patch_review import PatchReview
 from backstay.kube.restore.pending_deletions import end_deletions, retain_volumes
 from backstay.kube.restore.planner import Planner
-from backstay.kube.restore.remedies import Remedies, full_name_of
+from backstay.kube.restore.remedies import Remedies
 from backstay.kube.restore.result_check import ResultCheck
 from backstay.kube.restore.selection import Wanted
-from backstay.kube.restore.steps import Action, Cause, Obstacle, OtherLosses, Plan, Step
+from backstay.kube.restore.steps import Action, Cause, Obstacle, Plan, Step
 from backstay.kube.restore.terminating_namespaces import ending_namespaces, wait_until_gone
 from backstay.kube.restore.undo_file import save_replaced
 from backstay.kube.restore.update_review import UpdateReview
@@ -332,21 +331,8 @@ class Restore:
         except errors.BackstayError as problem:  # the report of the restore matters more
             plan.why_unsearched = str(problem)
             return
-        if not (missing := without_leftovers(missing, namespaces_being_deleted(self._objects))):
-            return
-        withheld = {
-            obj.key for obj in missing if requires_name(obj.identity) or Reference.to(obj.identity) in wanted.revoked
-        }
-        ordinary = [obj for obj in missing if obj.key not in withheld]
-        plan.other_losses = OtherLosses(
-            objects=missing,
-            command=fragment("{} {}", command, arguments(naming(ordinary))) if ordinary else "",
-            is_same_accident=accident is not None,
-            withheld=[
-                (identity, fragment("{} {}", command, full_name_of(identity)))
-                for identity in uncovered(missing, ordinary)
-            ],
-        )
+        if missing := without_leftovers(missing, namespaces_being_deleted(self._objects)):
+            plan.other_losses = with_commands(missing, command, wanted.revoked, is_same_accident=accident is not None)
 
     def result_check(self, plan: Plan) -> ResultCheck:
         """What decides the exit status, after `run`."""

@@ -111,7 +111,7 @@ def command(
         hits = _first_hits(call, find(watched(kept.read(), call.reporting, "search")), limit)
         hits.sort(key=lambda hit: hit.object.mod_revision)
         if not hits:
-            call.reporting.note(_SECRETS_HIDDEN if hides_secrets and (not types or "secret" in types) else _NO_MATCH)
+            call.reporting.note(_no_match_text(types, hides_secrets=hides_secrets))
         if len(hits) < limit:
             call.reporting.note(kept.period.describe(call.now()))
     else:
@@ -123,9 +123,15 @@ def command(
         for hit in hits:
             secrets.count(hit.object)
         call.show([_plain(match) for match in hits], lambda: _table(hits, history=history))
-    if hits:
-        return None
+    return None if hits else _status_without_hits()
+
+
+def _status_without_hits() -> int:
     return ExitStatus.WARNINGS if invocation.current().has_omissions else _FOUND_NOTHING
+
+
+def _no_match_text(types: str, *, hides_secrets: bool) -> str:
+    return _SECRETS_HIDDEN if hides_secrets and (not types or "secret" in types) else _NO_MATCH
 
 
 def _first_hits(call: Call, found: Iterator[Hit], limit: int) -> list[Hit]:

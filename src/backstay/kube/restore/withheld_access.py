@@ -1,0 +1,58 @@
+"""Decides which objects a restore only lists, because they could grant access that the user has not asked for."""
+
+from collections.abc import Iterable, Iterator, Sequence, Set
+
+from backstay.kube.access_control import requires_name
+from backstay.kube.export import ExportContext
+from backstay.kube.export.drift import drift
+from backstay.kube.export.references import Reference
+from backstay.kube.finalizers import is_gone
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.steps import Action, Step
+from backstay.kube.safe_access import text
+from backstay.kube.values import Identity, KubernetesObject
+
+
+class WithheldAccess:
+    """The withheld objects of one plan. `revoked` were deleted just before the incident, and the user has specified `named`."""
+
+    def __init__(
+        self,
+        selected: Sequence[KubernetesObject],
+        revoked: Set[Reference],
+        named: Set[Reference],
+        living: Living,
+        context: ExportContext,
+    ) -> None:
+        self._selected = {Reference.to(obj.identity) for obj in selected}
+        self._revoked, self._named = revoked, named
+        self._living, self._context = living, context
+        self._reasons: dict[Identity, str] = {}
+
+    def withhold(self, obj: KubernetesObject, *, is_needed: bool) -> bool:
+        """Record the object and return True if it must not be restored."""
+        reference = Reference.to(obj.identity)
+        if reference in self._named:
+            return False
+        if reference in self._revoked and not is_needed:
+            self._reasons[obj.identity] = "deleted before the incident, so this access may have been revoked on purpose"
+            return True
+        if requires_name(obj.identity) and reference not in self._selected:
+            living = self._living.referred(reference)
+            if is_gone(living) or drift(obj.identity, obj.json or {}, living or {}, self._context):
+                self._reasons[obj.identity] = "outside the selection, this kind is restored only by name"
+                return True
+        return False
+
+    def justified(self, step: Step, needed: Iterable[Reference]) -> Iterable[Reference]:
+        """Filter what `step` needs. An object that has survived does not justify restoring revoked access in the selection."""
+        if step.was_missing or text(step.living, "metadata", "uid") != text(step.stored, "metadata", "uid"):
+            return needed
+        return (one for one in needed if one not in self._revoked or one not in self._selected)
+
+    def steps(self) -> Iterator[Step]:
+        """Yield a step that lists each withheld object."""
+        for identity, why in self._reasons.items():
+            step = Step(identity, Action.LEAVE, is_withheld=True)
+            step.leave_out(why, self._living.referred(step.reference))
+            yield step
