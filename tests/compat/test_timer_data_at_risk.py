@@ -124,9 +124,9 @@ def test_a_corrupt_backup_is_replaced_and_stays_listed(site: Site, names: Sequen
 
 
 def test_the_timer_notices_that_no_private_key_opens_the_newest_backup(site: Site) -> None:
-    site.set_up(ONE)
+    site.set_up(ONE, "--no-archive")  # the change archive would upload the key slots again
     shutil.rmtree(site.hosts.root / "near/keys")
-    site.tick()
+    site.tick(minutes=31)
     site.hosts.must("restore", site.hosts.root / "near", "--to", "restored.db", "-i", site.hosts.key, host="laptop")
 
 
