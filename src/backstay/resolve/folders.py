@@ -20,6 +20,7 @@ from backstay.text.plural import counted
 from backstay.text.times import moment_text
 
 if TYPE_CHECKING:
+    from backstay.backups.folder.survey import SnapshotFile
     from backstay.snapshot.opened import Unpacking
 
 
@@ -109,6 +110,11 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
 
 
 def older_snapshots(folder: str, unpacking: Unpacking, reporter: Reporter, *, cluster: str = "") -> list[Path]:
+    """Return the paths of `older_files`."""
+    return [file.path for file in older_files(folder, unpacking, reporter, cluster=cluster)]
+
+
+def older_files(folder: str, unpacking: Unpacking, reporter: Reporter, *, cluster: str = "") -> list[SnapshotFile]:
     """The good files before the one of `chosen_snapshot`, the newest first. Verifies all files, and raises the same errors."""
     from backstay.backups.folder.choice import choose
     from backstay.backups.folder.survey import Outcome, survey
@@ -116,4 +122,4 @@ def older_snapshots(folder: str, unpacking: Unpacking, reporter: Reporter, *, cl
     found = survey([Path(folder)], replace(unpacking, progress=reporter.watch()), SystemClock().now())
     if unreadable := [file for file in found.files if file.outcome is Outcome.UNREADABLE]:
         reporter.warn(f"{counted(len(unreadable), 'file')} could not be searched, such as {unreadable[-1].path}")
-    return [file.path for file in choose(found, folder, cluster_name=cluster).older]
+    return list(choose(found, folder, cluster_name=cluster).older)

@@ -6,22 +6,20 @@ A deletion counts even if its keys are back, so that a repeated command does not
 
 import heapq
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.restore.key_deletions import KeyDeletion, incidents
 from backstay.backups.restore.keys import exactly
-from backstay.errors.suggest import advice, fragment
+from backstay.errors.suggest import advice
 from backstay.etcd.client import Client
 from backstay.formats.mvcc import KeyValue
 from backstay.repository.lineage.locked_backups import key_needed
 from backstay.resolve.chosen_state import report_unread
-from backstay.resolve.folders import needs_choice
+from backstay.resolve.folders import is_folder
 from backstay.resolve.sources import Sources, find_repository
-from backstay.resolve.store_keys import decrypted
-from backstay.runtime import file_status
 from backstay.sources import Selection, key_text
 from backstay.sources.live import LiveSource
 from backstay.sources.open import LIVE
@@ -33,7 +31,7 @@ from backstay.text.values import Revision
 from backstay.undelete.caller import Caller
 from backstay.undelete.copy_search import copies_of
 from backstay.undelete.key_search import KeySearch, WantedKeys
-from backstay.undelete.key_stretches import SavedStretches, Stretch, live_stretch
+from backstay.undelete.key_stretches import SavedStretches, Stretch, folder_stretches, live_stretch
 
 _MOST_LISTED = 20
 _MOST_NAMED = 3
@@ -48,7 +46,7 @@ class Candidate(NamedTuple):
 
     @property
     def option(self) -> str:
-        return fragment("--at {}", self.stretch.name(self.revision))
+        return self.stretch.option(self.revision)
 
     def __str__(self) -> str:
         return escaped(f"{self.option}: {self.description}")
@@ -69,9 +67,7 @@ def has_choice(source: str, sources: Sources) -> bool:
     if sources.at:
         return False
     found = find_repository(source, sources.access)
-    return source == LIVE or (
-        not found[1] if found is not None else needs_choice(source) and file_status.is_dir(Path(source))
-    )
+    return source == LIVE or (not found[1] if found is not None else is_folder(source))
 
 
 class KeyChoice:
@@ -117,7 +113,9 @@ class KeyChoice:
         if self._source == LIVE or (is_in_etcd and not wanted.prefixes):
             return search
         if find_repository(self._source, self._sources.access) is None:
-            search.read([self._newest_file(opened)])
+            newest = opened.enter_context(self._sources.open(self._source, reporter))
+            with reporter.waiting("searching the snapshots"):
+                search.read(folder_stretches(self._source, newest, self._sources, self._store_keys, reporter))
             return search
         try:
             chosen = opened.enter_context(self._sources.chosen_state(self._source, reporter))
@@ -150,20 +148,6 @@ class KeyChoice:
                 chosen = opened.enter_context(sources.chosen_state(source, SilentReporter()))
                 found.append(SavedStretches(chosen, self._store_keys))
         return found
-
-    def _newest_file(self, opened: ExitStack) -> Stretch:
-        from backstay.resolve.legacy_history import modification_time
-        from backstay.sources.stored import StoredSource
-
-        stored = opened.enter_context(self._sources.open(self._source, self._caller.reporter))
-        assert isinstance(stored, StoredSource)
-        clear = decrypted(stored, self._store_keys)
-        return Stretch(
-            open=lambda: nullcontext(clear),
-            name=lambda _: "latest",
-            until=modification_time(stored.path),
-            has_history=False,
-        )
 
     def _require_found(self, search: KeySearch) -> None:
         known = search.present.keys() | search.deletions.keys()
@@ -299,7 +283,7 @@ class KeyChoice:
         reasons = [omission.reason for omission in saved.chosen.omissions if omission.is_known]
         if reasons and unconfirmed and caller.choose is None and not caller.dry_run:
             first = min(unconfirmed, key=lambda one: (-one.history, one.until))
-            option = fragment("--at {}", search.found_in[first.item.key].name(first.until))
+            option = search.found_in[first.item.key].option(first.until)
             raise errors.SourceUnclear(
                 "newer values of these keys may be saved but cannot be read, so nothing was written",
                 why="\n".join(reasons),

@@ -1,20 +1,26 @@
-"""The stretches of history that `restore-keys` searches, newest first: the running etcd, then what a repository has saved."""
+"""The stretches of history that `restore-keys` searches, newest first: the running etcd, then a repository or a folder."""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
 
 from backstay.backups.restore.key_deletions import Observation
+from backstay.errors.suggest import fragment
 from backstay.repository.archive.timeline import State, Timeline, time_of
 from backstay.repository.lineage.manifest import Manifest
 from backstay.resolve.chosen_state import ChosenState
+from backstay.resolve.folders import older_files
+from backstay.resolve.legacy_history import modification_time
 from backstay.resolve.point_in_time import live_state_name, name_within
+from backstay.resolve.sources import Sources
 from backstay.resolve.store_keys import decrypted
 from backstay.sources import Source
 from backstay.sources.repository.open import open_state
+from backstay.sources.stored import StoredSource
+from backstay.telemetry import Reporter, SilentReporter
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,8 +28,8 @@ class Stretch:
     """A source that has every revision from its compact revision to its newest one."""
 
     open: Callable[[], AbstractContextManager[Source]]
-    name: Callable[[int], str]
-    """Returns the value of --at for a revision."""
+    option: Callable[[int], str]
+    """Returns the arguments that select a revision."""
     until: datetime
     observations: Sequence[Observation] = ()
     history: int = 0
@@ -35,7 +41,46 @@ class Stretch:
 
 def live_stretch(etcd: Source, now: datetime) -> Stretch:
     """Return the history that the running etcd has not compacted yet."""
-    return Stretch(open=lambda: nullcontext(etcd), name=live_state_name, until=now, is_live=True)
+    return Stretch(open=lambda: nullcontext(etcd), option=partial(_at, live_state_name), until=now, is_live=True)
+
+
+def folder_stretches(
+    folder: str, newest: Source, sources: Sources, store_keys: Sequence[Path], reporter: Reporter
+) -> Iterator[Stretch]:
+    """Yield the snapshots of `folder`, starting with `newest`, which is already open. Raises the errors of `older_files`."""
+    assert isinstance(newest, StoredSource)
+    yield Stretch(
+        open=lambda: nullcontext(decrypted(newest, store_keys)),
+        option=partial(_in_file, newest.path),
+        until=modification_time(newest.path),
+    )
+
+    @contextmanager
+    def opened(path: Path) -> Iterator[Source]:
+        with replace(sources, cluster="").open(str(path), SilentReporter()) as source:
+            yield decrypted(source, store_keys)
+
+    history = 0
+    later: int = newest.revision
+    for file in older_files(folder, sources.access.unpacking(), reporter, cluster=sources.cluster):
+        revision = file.revision or 0
+        history += revision > later
+        later = revision
+        yield Stretch(
+            open=partial(opened, file.path),
+            option=partial(_in_file, file.path),
+            until=file.time,
+            observations=[Observation(revision, file.time)] if file.is_dated else (),
+            history=history,
+        )
+
+
+def _at(name: Callable[[int], str], revision: int) -> str:
+    return fragment("--at {}", name(revision))
+
+
+def _in_file(path: Path, revision: int) -> str:
+    return "SOURCE " + fragment("{} --revision {}", path, revision)
 
 
 class SavedStretches:
@@ -74,7 +119,7 @@ class SavedStretches:
             observations += [Observation(revision, time_of(at)) for at, revision in state.window.seconds.items()]
         return Stretch(
             open=partial(self._opened, state),
-            name=partial(name_within, state, own),
+            option=partial(_at, partial(name_within, state, own)),
             until=state.time or state.since or point.time,
             observations=observations,
             history=history,
