@@ -1,13 +1,15 @@
 """`kube restore` does not bring back access that was revoked just before an incident."""
 
+import shlex
 from unittest import mock
 
 import pytest
 
+from backstay import connect
 from backstay.cli.app import run
 from tests.support.commands.keyboard import Keyboard
 from tests.support.kubernetes.small_cluster import SHOP, Json, made, owned_by, put_all
-from tests.support.kubernetes.working_day import SETTINGS, TODAY, Day
+from tests.support.kubernetes.working_day import SETTINGS, TODAY, Day, command_in
 from tests.support.kubernetes.working_day import day as day
 
 pytestmark = pytest.mark.slow
@@ -61,6 +63,57 @@ def test_revoked_access_stays_deleted_unless_a_restored_object_needs_it(day: Day
         day.restore("files -n shop" if way == "folder" else "near -n shop")
     assert existing(day, *EVERYTHING) == [ACCOUNT, USED, POD, READER, OF_APP]
     assert day.has_todays_work
+
+
+@pytest.mark.extended(after=1)
+@pytest.mark.parametrize("source", ["files", "near"])
+def test_the_command_that_kube_lost_prints_does_not_restore_revoked_access(
+    day: Day, capsys: pytest.CaptureFixture[str], source: str
+) -> None:
+    put_all(day.etcd, *EVERYTHING)
+    if source == "near":  # the printed state is then this backup, without a revision
+        day.run("backup near")
+    day.delete(LEAVER, UNUSED, POD, SETTINGS)
+    assert run(shlex.split(f"kube lost --from {source} -n shop"), day.environment) == 3
+    printed = capsys.readouterr().out.partition("bring it back: ")[2].splitlines()[0]
+    day.run(f"{printed} --wait 0s -y")
+    assert existing(day, LEAVER, UNUSED, POD) == [POD], printed
+
+
+@pytest.mark.extended
+def test_a_revision_of_a_snapshot_file_does_not_restore_revoked_access(day: Day) -> None:
+    put_all(day.etcd, *EVERYTHING)
+    with connect(day.etcd.endpoint) as client:
+        revision = client.put("marker", "")
+    day.delete(LEAVER, UNUSED, POD, SETTINGS)
+    day.run("snapshot save noon.db")
+    day.restore(f"noon.db --revision {revision} -n shop")
+    assert existing(day, LEAVER, UNUSED, POD) == [POD]
+
+
+def test_a_subject_that_was_removed_from_a_binding_does_not_come_back(day: Day) -> None:
+    edited = {**LEAVER, "subjects": [{"kind": "User", "name": "stayer"}]}
+    put_all(day.etcd, READER, UNUSED, LEAVER)
+    day.delete(UNUSED)
+    put_all(day.etcd, edited)
+    day.delete(SETTINGS, LEAVER)
+    day.restore()
+    assert (day.server.find("rolebinding", "leaver", "shop") or {})["subjects"] == edited["subjects"]
+    assert existing(day, SETTINGS, UNUSED) == [SETTINGS]
+
+
+@pytest.mark.extended
+def test_the_command_for_an_earlier_deletion_omits_bindings(day: Day) -> None:
+    put_all(day.etcd, *EVERYTHING)
+    day.delete(LEAVER, SETTINGS)
+    put_all(day.etcd, later := made("ConfigMap", "later"))
+    day.delete(later)
+    day.restore()
+    first, second = (command_in(line) for line in day.said.splitlines() if "an earlier deletion" in line)
+    day.run(f"{first} -y")
+    assert existing(day, LEAVER, SETTINGS) == [SETTINGS]
+    day.run(f"{second} -y")
+    assert existing(day, LEAVER) == [LEAVER]
 
 
 def test_a_restore_of_the_whole_cluster_does_not_restore_a_revoked_cluster_role_binding(day: Day) -> None:

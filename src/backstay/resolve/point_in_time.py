@@ -83,6 +83,11 @@ def names_revision(at: str) -> bool:
     return _REVISION_OF_BACKUP.fullmatch(at) is not None or live_revision(at) is not None
 
 
+def names_backup(at: str) -> bool:
+    """Check whether `at` is a `state_name` without a revision, which is the ID of a backup."""
+    return _REVISION_OF_BACKUP.fullmatch(f"{at}@1") is not None
+
+
 def live_state_name(revision: int) -> str:
     """Return the --at of a revision in the running etcd. If etcd was restored, the backups use that number for other data."""
     return f"live@{revision}"

@@ -10,18 +10,20 @@ from functools import partial
 
 from backstay import errors
 from backstay.errors.suggest import NO_COMMAND, Command, advice, arguments, fragment, options
+from backstay.kube.access_control import requires_name
 from backstay.kube.export.references import Reference
 from backstay.kube.history.accidents import Reach
 from backstay.kube.history.edits import last_write
-from backstay.kube.history.losses import Present, Scope
+from backstay.kube.history.losses import Losses, Present, Scope
+from backstay.kube.history.revocations import revoked_after
 from backstay.kube.history.state_choice import choose_for_restore
 from backstay.kube.history.whole_state import Gap, LostObjects, StateChoice, Version, WholeState
-from backstay.kube.restore.other_losses import naming, summary
+from backstay.kube.restore.other_losses import naming, summary, uncovered
 from backstay.kube.safe_access import text
 from backstay.resolve.default_repository import is_latest
 from backstay.resolve.folders import is_folder, older_snapshots
 from backstay.resolve.kube_settings import KubeSettings
-from backstay.resolve.point_in_time import is_live, is_same_revision, names_revision
+from backstay.resolve.point_in_time import is_live, is_same_revision, names_backup, names_revision
 from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
 from backstay.resolve.sources import find_repository
 from backstay.sources.open import LIVE
@@ -29,7 +31,7 @@ from backstay.telemetry import Reporter, SilentReporter
 from backstay.telemetry.details import tell_detail
 from backstay.text.escapes import escaped
 from backstay.text.times import moment_text
-from backstay.text.values import span_text
+from backstay.text.values import Revision, span_text
 from backstay.undelete.caller import Caller
 from backstay.undelete.copy_search import Copy, CopyAnswer, copies_of, is_certain, search_copies
 from backstay.undelete.folder_search import FolderSearch
@@ -134,7 +136,7 @@ class StateFinder:
                 self._secure_history(present, kept)
                 if self._last_minutes.why_unsaved or self._caller.dry_run:
                     self._last_minutes.warn_of_expiry()
-            yield self._with_accident_after(self.as_typed(), present, choose)
+            yield self._with_accident_after(self.as_typed(), scope, present, choose)
 
     def refuse_doubtful(self, chosen: ChosenState) -> None:
         """Raise `SourceUnclear` if nobody can be asked, and a copy that was not read may have a better state."""
@@ -157,10 +159,14 @@ class StateFinder:
         """Store the repaired cluster, where the newest saved state would else lack the restored objects."""
         self._last_minutes.save_result(present)
 
-    def _with_accident_after(self, typed: ChosenState, present: Present, choose: Choose) -> ChosenState:
+    def _with_accident_after(self, typed: ChosenState, scope: Scope, present: Present, choose: Choose) -> ChosenState:
         """Printed commands name the state before an accident. Whoever pastes one gets the whole accident too."""
         at = self.kube.sources.at
-        if self._copy_options or not names_revision(at) or not self._is_repository:
+        if self._copy_options:
+            return typed
+        if not self._is_repository:
+            return replace(typed, revoked=self._revoked_in_source(scope))
+        if not (names_revision(at) or names_backup(at)):
             return typed
         silent = replace(self.kube.sources, at="")
         try:
@@ -178,9 +184,23 @@ class StateFinder:
                 typed = replace(typed, revoked=state.revoked)
                 break
         # A later backup may have taken the state over, which gives it another name.
-        if choice.accident is None or not is_same_revision(choice.likely.at, at):
+        if choice.accident is None or not names_revision(at) or not is_same_revision(choice.likely.at, at):
             return typed
         return replace(typed, whole_accident=choice.likely.whole_accident, reach=choice.accident.reach)
+
+    def _revoked_in_source(self, scope: Scope) -> frozenset[Reference]:
+        """Return the access that was revoked after the selected revision of a snapshot file or of the running etcd."""
+        at = self.kube.sources.at
+        revision = self.kube.revision or (int(at) if at.isdecimal() else 0)
+        if not revision or self._is_folder:
+            return frozenset()
+        whole = replace(self.kube, revision=0, sources=replace(self.kube.sources, at=""))
+        try:
+            with whole.open(self._source, SilentReporter()) as objects, self._caller.reporter.waiting(_SEARCHING):
+                return revoked_after(Losses(objects, scope), Revision(revision))
+        except errors.BackstayError as problem:  # opening the state reports a revision that cannot be read
+            tell_detail(f"the accident after this state is unknown: {problem.what}")
+            return frozenset()
 
     def _command_for(self, copy: Copy, selection: Command, state: WholeState) -> Command:
         """Return the command that restores `selection` from `state`."""
@@ -310,7 +330,7 @@ class StateFinder:
             restore = self._caller.restore_command(source, lost.at, needs_etcd=True)
             return fragment("{}{}{} {}", restore, self._cluster_options, self._copy_options, arguments(selection(lost)))
 
-        for earlier in state.passed_over:
+        for earlier in (part for lost in state.passed_over for part in _with_bindings_apart(lost)):
             names = escaped(summary(earlier.objects)) + " (later changes may be missing)" * earlier.is_before_gap
             yield advice(
                 "an earlier deletion has taken {}; if that was not intended, run `{}`", names, restoring(earlier)
@@ -319,6 +339,18 @@ class StateFinder:
             command = fragment("{}{}", restoring(lost), options("--overwrite", selection(lost)))
             names = escaped(summary(lost.objects))
             yield advice("this state lacks the last version of {}; to get it, run `{}` afterwards", names, command)
+
+
+def _with_bindings_apart(lost: LostObjects) -> list[LostObjects]:
+    """Split `lost`, so that the command for its ordinary objects does not also restore bindings or webhook configurations."""
+    ordinary = [obj for obj in lost.objects if not requires_name(obj.identity)]
+    apart = set(uncovered(lost.objects, ordinary))
+    if not (ordinary and apart):
+        return [lost]
+    return [
+        replace(lost, objects=tuple(obj for obj in lost.objects if obj.identity not in apart)),
+        replace(lost, objects=tuple(obj for obj in lost.objects if obj.identity in apart)),
+    ]
 
 
 def _is_state_before(state: WholeState, at: str) -> bool:

@@ -8,18 +8,22 @@ So an accident reaches back from its last loss:
 * while a deleted record of Helm was marked as uninstalling, because hooks can run for long after that mark,
 * while an object that the user has named is missing.
 
+It does not reach back past an edit of a deleted role, binding, ServiceAccount or Secret, which may have revoked access.
+
 It has only the last edit of each object. If Helm has caused it, it begins with the creation of Helm's record, and does not
 reach into the upgrade before. While a namespace is Terminating, another accident can happen. The last such one is kept apart.
 """
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import datetime
 from itertools import tee
 from typing import NamedTuple
 
+from backstay.kube.access_control import grants_access
 from backstay.kube.compare import Change
 from backstay.kube.export.references import CONTAINERS, Reference
 from backstay.kube.helm import HelmRelease, is_pending, is_uninstalling, release_of, revision_of
@@ -82,6 +86,8 @@ class Accident:
         self._causes: set[Reference] = set()
         self._uninstalling: set[Reference] = set()
         self._needs: set[Reference] = set()
+        self._access: list[tuple[int, bytes]] = []
+        """A heap of the deleted objects that granted access, with the negated revision of their last write."""
         self._has_named, self._created = True, 0
         self._add(last)
 
@@ -158,6 +164,7 @@ class Accident:
 
     def reach_back(self, loss: Loss) -> bool:
         """Take the next older loss if it belongs to this accident. Returns False if the accident began after it."""
+        self._note_access_edits(loss)
         is_near = self._is_near(loss)
         if not is_near or self._is_other_edit(loss):
             # An owner that was missing for long is no cause. A namespace may be Terminating for any time.
@@ -177,6 +184,15 @@ class Accident:
         else:
             self._reach_past(loss)
         return True
+
+    def _note_access_edits(self, loss: Loss) -> None:
+        """Treat an edit of access after `loss` like a creation, because the state before `loss` would grant the old access."""
+        while self._access and -self._access[0][0] > loss.revision and self._is_near(loss):
+            _, key = heapq.heappop(self._access)
+            last = self.deletions[key].object
+            old = loss.losses.objects.at(loss.revision).read(key)
+            if old is not None and loss.losses.is_edit_of(old, last):
+                self._created = max(self._created, last.mod_revision)
 
     def _reach_past(self, loss: Loss) -> None:
         """Give `other` a deletion that has nothing to do with this accident."""
@@ -228,8 +244,10 @@ class Accident:
             self._uninstalling.add(Reference.to(obj.identity))
         else:
             self._uninstalling.discard(Reference.to(obj.identity))
-            if losses.is_authored(obj):
-                self.deletions.setdefault(obj.key, loss)
+            if losses.is_authored(obj) and obj.key not in self.deletions:
+                self.deletions[obj.key] = loss
+                if grants_access(obj):
+                    heapq.heappush(self._access, (-obj.mod_revision, obj.key))
             self._needs |= losses.needs(loss)
             self._causes = (self._causes - {Reference.to(obj.identity)}) | losses.causes(loss)
 

@@ -200,6 +200,10 @@ class Losses:
         context = replace(self._context, has_selector=selects_pods(state))
         return is_authored(obj.identity, obj.json, context)
 
+    def is_edit_of(self, old: KubernetesObject, new: KubernetesObject) -> bool:
+        """Check whether a person, not a controller, has changed `old` into `new`."""
+        return bool(old.json and new.json and is_edit(old.identity, old.json, new.json, self._context))
+
     def differs(self, obj: KubernetesObject, other: JsonObject | None) -> bool:
         """Whether `other` is a version of `obj` with other content."""
         return bool(self.differing_fields(obj, other))

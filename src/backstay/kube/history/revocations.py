@@ -4,9 +4,10 @@ from collections.abc import Sequence
 
 from backstay.kube.access_control import grants_access
 from backstay.kube.export.references import Reference
-from backstay.kube.history.accidents import Accident
-from backstay.kube.history.losses import Loss
+from backstay.kube.history.accidents import Accident, accidents, deletions_around
+from backstay.kube.history.losses import Loss, Losses
 from backstay.kube.values import Identity
+from backstay.text.values import Revision
 
 
 def revoked_before(accident: Accident, nearby: Sequence[Loss] = ()) -> frozenset[Reference]:
@@ -29,6 +30,14 @@ def revoked_before(accident: Accident, nearby: Sequence[Loss] = ()) -> frozenset
         for loss in last_deletions.values()
         if loss.revision < start and grants_access(loss.object)
     )
+
+
+def revoked_after(losses: Losses, revision: Revision) -> frozenset[Reference]:
+    """Return the access that was revoked just before the first accident after `revision`."""
+    found = list(accidents(losses.after(revision)))
+    if not found:
+        return frozenset()
+    return revoked_before(found[-1], deletions_around(found[-1], losses.everywhere().after(revision)))
 
 
 def _namespace_of(identity: Identity) -> Identity:

@@ -56,13 +56,18 @@ def naming(objects: Sequence[KubernetesObject]) -> list[str]:
     return [full_name_of(identity) for identity in _outermost(objects)]
 
 
+def uncovered(objects: Sequence[KubernetesObject], named: Sequence[KubernetesObject]) -> list[Identity]:
+    """Return the `objects` that a restore of `named` does not select."""
+    selected = _outermost(named)
+    return [identity for identity in _outermost(objects) if identity not in selected]
+
+
 def with_commands(
     missing: list[KubernetesObject], restore: Command, revoked: Set[Reference], *, is_same_accident: bool
 ) -> OtherLosses:
     """Describe the `missing` objects: one command for most, and one each for those that could grant access."""
     ordinary = [obj for obj in missing if not requires_name(obj.identity) and Reference.to(obj.identity) not in revoked]
-    selected = _outermost(ordinary)
-    withheld = [identity for identity in _outermost(missing) if identity not in selected]
+    withheld = uncovered(missing, ordinary)
     return OtherLosses(
         objects=missing,
         command=fragment("{} {}", restore, arguments(naming(ordinary))) if ordinary else "",
