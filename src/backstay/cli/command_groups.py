@@ -78,7 +78,7 @@ def help_all_option(*, hidden: bool) -> click.Option:
 
 _HELP_ALL = help_all_option(hidden=True)
 
-_MAY_BE_TIME = re.compile(r"\d(?::| ?[AaPp][Mm]|[Tt ]\d)")
+_MAY_BE_TIME = re.compile(r"\d(?::| ?[AaPp][Mm]|[Tt ] *\d)")
 """A quick filter, so that most commands do not import the parser of times."""
 
 _KILLED_BEFORE_ETCD = (

@@ -25,6 +25,7 @@ A time without an offset is in UTC. `resolve/time_zones.py` rejects such a time 
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import NamedTuple
 
@@ -108,6 +109,8 @@ def read_time(text: str) -> Span | None:
 
 def lacks_zone(text: str) -> bool:
     """Check whether `text` has a time of day but no time zone. It need not be a valid time."""
+    with suppress(ValueError):
+        text = with_iso_date(text)
     clock = _TIME_OF_DAY.search(text)
     return clock is not None and not _ZONE.search(text[clock.end() :].rstrip())
 

@@ -114,6 +114,7 @@ def test_only_a_time_of_day_without_an_offset_may_be_meant_in_another_zone() -> 
     for text in (
         "2026-10-01T17",
         "2026-10-01 17:00",
+        "01.10.2026 17",
         "01.10.2026 17:00:05",
         "Thu Oct 1 17:00:00 2026",
         "1 Oct 2026 5:00 pm",
