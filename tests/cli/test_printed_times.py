@@ -1,4 +1,4 @@
-"""Each time that `list`, `status` and the console print for a backup selects that backup with --at."""
+"""Each time that `list`, `status` and the console print for a backup selects that backup with --at, given its zone."""
 
 from __future__ import annotations
 
@@ -34,18 +34,14 @@ def zone(request: pytest.FixtureRequest) -> Iterator[str]:
 
 
 def spellings(printed: str, made: datetime, now: datetime) -> Iterator[str]:
-    """What a person may type who has read `printed`."""
-    yield printed
-    if printed.endswith("Z"):
-        yield made.astimezone(timezone(timedelta(seconds=-time.timezone))).isoformat(timespec="seconds")
-        return
+    """What a person may type, apart from the zone, after reading the UTC time `printed`."""
     clock = printed.split()[-1]
-    yield from (f"{printed} UTC", f"{made:%Y-%m-%d} {clock}")
+    yield from (printed, f"{made:%Y-%m-%d} {clock}")
     days = (now.date() - made.date()).days
     day = {0: "today", 1: "yesterday"}.get(days, f"{made:%A}")
     yield from (f"{day} {clock}", f"{day} at {made:%I}{clock[2:]} {made:%p}")
-    if now - made < timedelta(hours=23):
-        yield from (clock, f"{clock} UTC")
+    if days == 0:
+        yield clock
 
 
 @pytest.mark.extended(after=1)
@@ -79,6 +75,19 @@ def test_a_printed_time_selects_its_backup(
     ids = {f"{when:%Y-%m-%dT%H:%M:%S}Z": backup for backup, when in made.items()}
     shown = [(ids[stamp], text) for stamp, text in re.findall(r'<time datetime="([^"]+)">([^<]+)</time></a>', page)]
     assert (len(listed), len(newest), len(shown)) == (2 * len(made), 2, len(made))
+
+    def selected(typed: str) -> str:
+        return cli.json("show", cli.place, "--at", typed)["id"]
+
     for backup, printed in {*listed, *newest, *shown}:
+        if printed.endswith("Z"):
+            local = made[backup].astimezone(timezone(timedelta(seconds=-time.timezone)))
+            assert selected(printed) == selected(local.isoformat(timespec="seconds")) == backup
+            continue
         for typed in spellings(printed, made[backup], now):
-            assert cli.json("show", cli.place, "--at", typed)["id"] == backup, typed
+            assert selected(f"{typed} UTC") == backup, typed
+            if zone == "UTC0":
+                assert selected(typed) == backup, typed
+            else:
+                assert cli.run("show", cli.place, "--at", typed) == 2, typed
+                assert "has no time zone" in " ".join(cli.err.split())
