@@ -116,9 +116,11 @@ class Dataset:
         return self.elsewhere[at][1] if own is None and at in self.elsewhere else own
 
     def source_of(self, at: str) -> str:
-        """The SOURCE that has the state `at`."""
+        """Return the SOURCE that has the state `at`. A backup that is in several repositories is read from the current one."""
         backup = at.partition("@")[0]
-        return self.elsewhere[backup][0] if backup in self.elsewhere else self.source
+        if backup not in self.elsewhere or any(own.id == backup for own in self.backups):
+            return self.source
+        return self.elsewhere[backup][0]
 
 
 class Incident(NamedTuple):

@@ -30,11 +30,13 @@ from tests.support.console.console_server import served
 @pytest.fixture
 def directory(tmp_path: Path) -> Iterator[Path]:
     """Two repositories with three backups of the last minutes, and their configuration. Nobody asks its endpoint."""
-    for name in ("near", "far"):
+    now = datetime.now(UTC)
+    for number, name in enumerate(("near", "far"), 1):  # each has its own backup IDs and times
         (tmp_path / name).mkdir()
-        repo, cluster = SampleRepository(LocalStore(tmp_path / name), plaintext=True, spill=tmp_path), Cluster()
+        repo = SampleRepository(LocalStore(tmp_path / name), plaintext=True, spill=tmp_path, seed=number)
+        cluster = Cluster()
         for minutes in (9, 6, 3):
-            repo.now = datetime.now(UTC) - timedelta(minutes=minutes)
+            repo.now = now - timedelta(minutes=minutes) + timedelta(seconds=number)
             cluster.put(b"/minutes", b"%d" % minutes)
             repo.back_up(cluster)
     with socket.create_server(("127.0.0.1", 0)) as own:
@@ -95,14 +97,25 @@ def test_if_the_first_storage_is_gone_the_page_shows_the_other(directory: Path) 
     assert "Make one with" not in page
 
 
-@pytest.mark.parametrize("target", ["/prod", "/prod/keys", "/prod/keys?at=latest~1"])
-def test_if_the_repository_being_read_disappears_the_other_one_is_read(directory: Path, target: str) -> None:
+@pytest.mark.parametrize("is_copy", [False, True])
+@pytest.mark.parametrize(
+    ("target", "expected"),
+    [("/prod", "3 backups since"), ("/prod/keys", "/minutes 3"), ("/prod/keys?at=latest~1", "/minutes 6")],
+)
+def test_if_the_repository_being_read_disappears_the_other_one_is_read(
+    directory: Path, target: str, expected: str, is_copy: bool
+) -> None:
+    if is_copy:
+        shutil.rmtree(directory / "far")
+        shutil.copytree(directory / "near", directory / "far")
     with served(site := site_in(directory)) as console:
         follow(console, "/prod/backup")
         dataset = site.datasets["prod"]
         read = dataset.source
         shutil.rmtree(directory / read)
-        dataset.read_at -= 2  # the list of backups is reused for a second
-        page = follow(console, target)
-    assert dataset.source != read
-    assert "/minutes" in page or "3 backups since" in page
+        dataset.read_at -= 2  # the first page reuses the list of backups for a second
+        assert expected in follow(console, target)
+        follow(console, "/prod")
+        assert dataset.source != read
+        assert "/minutes 9" in follow(console, f"/prod/keys?at={dataset.backups[0].id}")
+        assert dataset.source_of(f"{dataset.backups[-1].id}@5") == dataset.source  # an archived revision
