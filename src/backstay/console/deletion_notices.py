@@ -32,7 +32,8 @@ def reaches_etcd(site: Site, dataset: Dataset) -> bool:
 
 def last_incident(visit: Visit, present: State, *, is_running: bool) -> Incident:
     """Search as `kube lost` does, or reuse a recent result if `present` is unchanged. Raises the errors of reading."""
-    site, namespace = visit.site, visit.given("ns")
+    site = visit.site
+    namespace = visit.given("ns")
     period = int(site.clock.monotonic() / FRESH_SECONDS)
     name = (visit.dataset.name, "incident", namespace, is_running, period, visit.newest.name, present.objects.revision)
     return visit.cache.remembered(name, lambda: site.last_incident(visit.dataset, present.objects, namespace or None))

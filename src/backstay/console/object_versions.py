@@ -98,7 +98,9 @@ def _version(
     event = entry.event.value
     was_unfinished = before is not None and any(author.manager == UNFINISHED for author in before.authors)
     if was_unfinished and is_quiet and not entry.fields:  # a restore has put the former field managers back
-        event, authors, is_quiet = "completed", writer_name(UNFINISHED), False
+        event = "completed"
+        authors = writer_name(UNFINISHED)
+        is_quiet = False
     fields, more = first_fields(entry.fields)
     has_older = before is not None and before.object is not None and entry.object is not None
     return Version(
@@ -128,7 +130,9 @@ def field_of(path: str, before: Any, after: Any) -> Field:
     is_whole = not old or not new or old.startswith(_HIDDEN)
     begin, gone, come, end = ("", old, new, "") if is_whole else parts(old, new)
     if (same := common_length(gone, come)) > _LONGEST // 2:  # a long word, such as a digest, that differs near its end
-        begin, gone, come = gone[:same], gone[same:], come[same:]
+        begin = gone[:same]
+        gone = gone[same:]
+        come = come[same:]
         begin = f"…{begin[-_CONTEXT:]}"
     elif len(begin) > _CONTEXT:
         cut = max(begin.rfind(separator) for separator in "/ ,")
@@ -140,7 +144,8 @@ def fields_between(before: Value, after: Value) -> Sequence[Field]:
     """Return the first fields that differ between two JSON objects, or the first differing lines of two equally long values."""
     if "hidden" in (before.form, after.form):
         return ()
-    old, new = _json_object(before), _json_object(after)
+    old = _json_object(before)
+    new = _json_object(after)
     if old is not None and new is not None and (changes := compare_objects(old, new)):
         return [field_of(change.path, change.before, change.after) for change in changes[:_MOST_FIELDS]]
     if len(before.lines) != len(after.lines):

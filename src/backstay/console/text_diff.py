@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from typing import NamedTuple
 
-from backstay.console.line_matching import common_lines
+from backstay.console.myers_diff import common_lines
 
 CONTEXT = 9
 """How many equal lines stay visible around a change."""

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from backstay.console.line_matching import common_lines
+from backstay.console.myers_diff import common_lines
 from backstay.console.object_versions import field_of
 from backstay.console.text_diff import side_by_side
 from tests.support.backups.sample_repository import Cluster

@@ -65,7 +65,8 @@ class CorruptionWatch:
         self, copies: Sequence[RepositoryCopy], memory: RunMemory, now: datetime, *, at_once: bool
     ) -> dict[str, CopyState]:
         """Return the state of each repository that has new evidence. One that cannot be read is skipped."""
-        checks, on_host = self._load(), self._evidence_on_host()
+        checks = self._load()
+        on_host = self._evidence_on_host()
         due = [copy for copy in copies if at_once or self._is_due(copy.name, checks.get(copy.name), on_host, now)]
         if not due:
             return {}

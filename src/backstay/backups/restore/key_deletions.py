@@ -43,7 +43,8 @@ def replay(source: Source, selections: Sequence[Selection], first: Revision, tra
     found = Replay(first=first, last=source.revision)
     for selection in selections:
         alive = {item.key: item for item in source.items(selection, first)}
-        for revision, item in source.records(selection, Revision(first + 1)) if first < found.last else ():
+        records = source.records(selection, Revision(first + 1)) if first < found.last else ()
+        for revision, item in records:
             if revision.main > found.last:  # a running etcd has accepted more writes
                 break
             if (previous := alive.pop(item.key, None)) is not None:
@@ -134,7 +135,8 @@ def incidents(deletions: Iterable[KeyDeletion], clocks: Sequence[Clock]) -> list
 
 
 def _belongs_to(deletion: KeyDeletion, group: Sequence[KeyDeletion], clock: Clock) -> bool:
-    first, previous = group[0], group[-1]
+    first = group[0]
+    previous = group[-1]
     if deletion.history != first.history or deletion.item.create_revision > first.until:
         return False  # no state has all of these keys, as in a queue
     if deletion.is_in_gap or previous.is_in_gap:

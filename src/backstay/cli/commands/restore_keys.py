@@ -161,7 +161,9 @@ def _values(
         chosen = KeyChoice(caller_of(call), sources, source, client, wanted, store_keys).choose()
         return chosen.selected, chosen.origin, client
     if revision_of_etcd := live_revision(sources.at):
-        sources, source, revision = replace(sources, at="", cluster=""), LIVE, revision or revision_of_etcd
+        sources = replace(sources, at="", cluster="")
+        source = LIVE
+        revision = revision or revision_of_etcd
     stored = decrypted(opened.enter_context(sources.open(source, call.reporting, revision=revision)), store_keys)
     client = opened.enter_context(sources.connect(call.reporting))
     return values_at(stored, wanted.selections, revision), f"{source}, revision {revision or stored.revision}", client

@@ -311,7 +311,8 @@ def _last_write(change: ObjectChange) -> str:
     after = change.after.json if change.after is not None else None
     entries = writing_entries(before, after, () if before is None else change.fields)
     times = [text(entry, "time") for entry in entries] if before else [text(after, "metadata", "creationTimestamp")]
-    time, who = read_stamp(max(times, default="")), ", ".join(writer_names(entries))
+    time = read_stamp(max(times, default=""))
+    who = ", ".join(writer_names(entries))
     return " ".join(filter(None, (moment(time) if time is not None else "", f"by {who}" if who else "")))
 
 

@@ -24,7 +24,8 @@ def compared_states(visit: Visit) -> tuple[Moment, Moment] | None:
     if not (visit.given("from") or visit.given("to") == LIVE):
         _redirect_to_default(visit)
         return None
-    first, last = visit.moment_of("from"), visit.moment_of("to")
+    first = visit.moment_of("from")
+    last = visit.moment_of("to")
     if not visit.given("from") and visit.dataset.is_repository:
         first = visit.latest_backup
     elif first.is_running:
@@ -32,7 +33,8 @@ def compared_states(visit: Visit) -> tuple[Moment, Moment] | None:
     if last.is_running:
         return first, last
     if not visit.dataset.is_repository:
-        first, last = _with_revision(visit, first), _with_revision(visit, last)
+        first = _with_revision(visit, first)
+        last = _with_revision(visit, last)
     if is_older(first, last):
         return first, last
     if is_older(last, first):
@@ -124,7 +126,8 @@ def _redirect_within_file(visit: Visit) -> None:
     with visit.state(Moment()) as state:
         source = state.objects.source
         visit.dataset.has_objects = state.has_objects
-        oldest, until = max(1, source.compact_revision), until or source.revision
+        oldest = max(1, source.compact_revision)
+        until = until or source.revision
         if visit.dataset.has_objects:
             scope = Scope(namespace=visit.given("ns") or None, with_other_keys=not visit.given("ns"))
             last = next(accidents(Losses(state.objects, scope).after(Revision(oldest))), None)

@@ -30,7 +30,7 @@ def is_edit(identity: Identity, before: JsonObject, after: JsonObject, context: 
 
 
 def changes_content(identity: Identity, before: JsonObject, after: JsonObject, context: ExportContext) -> bool:
-    """Check whether a write has changed more than the status or the replica count, whoever has made it.
+    """Check whether a write has changed more than the status or the replica count, regardless of the writer.
 
     Binding a PVC to its volume only adds fields. It completes the creation of both objects, so it is not a change to undo.
     """

@@ -20,7 +20,9 @@ def _matches(before: Sequence[str], after: Sequence[str]) -> list[tuple[int, int
     rounds: list[dict[int, int]] = [{1: 0}]
     steps = 0
     while steps <= _MOST_STEPS + len(before):
-        edits, previous, reached = len(rounds) - 1, rounds[-1], {}
+        edits = len(rounds) - 1
+        previous = rounds[-1]
+        reached = {}
         for diagonal in range(-edits, edits + 1, 2):
             _, start = _origin(previous, diagonal)
             old = start
@@ -36,7 +38,8 @@ def _matches(before: Sequence[str], after: Sequence[str]) -> list[tuple[int, int
 
 def _origin(previous: dict[int, int], diagonal: int) -> tuple[int, int]:
     """Return the diagonal from which one edit gets furthest on `diagonal`, and the old index after that edit."""
-    inserted, deleted = previous.get(diagonal + 1, -1), previous.get(diagonal - 1, -2) + 1
+    inserted = previous.get(diagonal + 1, -1)
+    deleted = previous.get(diagonal - 1, -2) + 1
     return (diagonal + 1, inserted) if inserted >= deleted else (diagonal - 1, deleted)
 
 
@@ -45,5 +48,6 @@ def _traced_back(rounds: Sequence[dict[int, int]], diagonal: int, end: int) -> l
     for previous in reversed(rounds):
         origin, start = _origin(previous, diagonal)
         found += ((old, old - diagonal) for old in reversed(range(start, end)))
-        diagonal, end = origin, previous[origin]
+        diagonal = origin
+        end = previous[origin]
     return found[::-1]
