@@ -17,6 +17,7 @@ from backstay.doctor.subjects import (
     quorum,
     quota,
     releases,
+    saved_files,
     settings,
     stalls,
     tls,
@@ -24,6 +25,7 @@ from backstay.doctor.subjects import (
 
 ALL: tuple[Check, ...] = (
     *(disk.mounts, installation.installation, last_words.server_log, kubelet.manifests, installation.masks),
+    saved_files.saved_files,
     *(settings.settings, data.directories, disk.space, quota.quota, quota.alarms, last_words.kubelet_log),
     *(process.processes, network.addresses, disk.owners, process.machine, api_server.readiness, api_server.address),
     *(data.database, releases.data_releases, tls.certificates, disk.permissions, quorum.members),

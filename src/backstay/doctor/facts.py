@@ -17,6 +17,7 @@ from backstay.backups.folder.survey import Survey
 from backstay.backups.restore.backup_files import BackupFacts, BackupFile
 from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.cluster.peer_handshake import FailedHandshake
+from backstay.doctor.saved_backup import SavedBackup
 from backstay.doctor.vitals.history import Sample
 from backstay.doctor.vitals.member import Vitals
 from backstay.errors import BackstayError
@@ -231,6 +232,14 @@ class OtherEtcd(NamedTuple):
     verdict: Verdict
 
 
+class MissingFile(NamedTuple):
+    """A control-plane file that this host has lost, and the `programs` that need it. `path` is as the host sees it."""
+
+    path: str
+    is_manifest: bool
+    programs: tuple[str, ...]
+
+
 class Refusal(NamedTuple):
     """Why `recover` would refuse this host, and what it would advise."""
 
@@ -327,6 +336,9 @@ class Facts:
     moved_api_manifest: Path | None = None
     differing_manifests: Mapping[str, tuple[Path, ...]] = field(default_factory=dict)
     """By program: its moved manifests, if they have different contents."""
+    missing_files: tuple[MissingFile, ...] = ()
+    backup_with_files: Maybe[SavedBackup] | None = None
+    """This host's newest backup that contains the `missing_files`."""
     open_recovery: str = ""
     """The option of `recover` that finishes an unfinished recovery."""
     lacks_saved_pki: bool = False

@@ -25,6 +25,7 @@ from backstay.doctor.subjects import (
     quorum,
     quota,
     releases,
+    saved_files,
     settings,
     stalls,
     tls,
@@ -93,6 +94,9 @@ _OF_PROCESS = (
     # Is there an etcd to examine?
     last_words.server_refuses,
     installation.masked,
+    saved_files.control_plane_missing,
+    saved_files.manifest_missing,
+    saved_files.certificate_missing,
     installation.no_installation,
     installation.nothing_starts_etcd,
     installation.unit_unreadable,

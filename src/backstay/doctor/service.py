@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
-from backstay.doctor.facts import Facts
+from backstay.doctor.facts import ApiServerFacts, Facts
 from backstay.doctor.repairs.settings import Changes, Draft
 from backstay.doctor.repairs.steps import Repair, RestartContainer, RestartPod, RestartUnit, Step, WriteFile
 from backstay.doctor.rule import Advice, Decision
@@ -26,7 +26,7 @@ from backstay.errors.suggest import (
 from backstay.errors.unknown import Unknown, known
 from backstay.host import UnitState
 from backstay.host.bootstrap_guard_manifest import EXISTING, STATE, is_guarded
-from backstay.host.control_plane import ETCD, KUBELET
+from backstay.host.control_plane import API_SERVER, ETCD, KUBELET
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.logs import Log
 from backstay.host.member.find import data_directories_of
@@ -102,6 +102,11 @@ def restart_steps(facts: Facts, etcd: Installation, changes: tuple[Step, ...]) -
     if etcd.container:
         return (RestartContainer(etcd.container, str(etcd.found_in) if is_changed else ""),)
     return () if etcd.start_command else (RestartUnit(unit_of(facts)),)
+
+
+def restart_api_server(server: ApiServerFacts, *, is_changed: bool = False) -> Step:
+    """Return the step that restarts the API server's unit or static pod. `is_changed` is true if its manifest has changed."""
+    return RestartUnit(server.unit) if server.unit else RestartPod(API_SERVER, server.manifest, is_changed=is_changed)
 
 
 def by_hand(facts: Facts, proof: Finding) -> Decision:

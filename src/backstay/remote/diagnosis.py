@@ -30,7 +30,7 @@ from backstay.doctor.probes.gather import Search, gather
 from backstay.doctor.recovery import before_recovery, listed
 from backstay.doctor.sheet.cells import FactSheet
 from backstay.doctor.sheet.members import link_cells, silence_cells
-from backstay.doctor.subjects import disk, network, quorum, stalls
+from backstay.doctor.subjects import disk, network, quorum, saved_files, stalls
 from backstay.doctor.subjects.backups import TIMER_MISSING
 from backstay.doctor.subjects.installation import pki_not_restored, recovery_open
 from backstay.doctor.subjects.members import two_clusters
@@ -172,7 +172,9 @@ def examine_host(session: Session, name: str, asked: Examination) -> HostDiagnos
     skipped = asked.skipped
 
     def search() -> Search:
-        found = search_for(asked.login.settings(environment), asked.data_dir, None, (), host, environment, selects=True)
+        settings = asked.login.settings(environment)
+        identities = asked.login.held_identities
+        found = search_for(settings, asked.data_dir, None, (), host, environment, selects=True, identities=identities)
         return replace(found, takes_vitals=stalls.stalls.name in checks, upgrade_to=asked.upgrade_to)
 
     try:
@@ -438,7 +440,10 @@ def _by_rows(
         return answer(decision=decision, next_command=on_host(first.host, suggest(OWN, "sudo backstay version")))
     if first.cause == pki_not_restored.cause:
         return answer(next_command=suggest(OWN, "backstay recover {} --pki restore", hosts_option))
-    if all(row.state == EMPTY for row in rows):
+    if "--identity" in Command(first.next_command).option_names and suggests(first.next_command, "doctor"):
+        fix = suggest(OWN, "backstay doctor {} --fix --cause {}", hosts_option, first.cause)
+        return answer(next_command=saved_files.with_identity(fix))  # the key stays on the administrator's machine
+    if all(row.state == EMPTY for row in rows) and not first.repair:
         return answer(decision=f"to rebuild a lost cluster on these hosts, run `{recover} --from REPO --identity KIT`")
     is_above_etcd = first.fault is not None and first.fault.link < Link.QUORUM  # no recovery repairs that
     if needs_data and first.state != UNKNOWN and not is_above_etcd and any(row.needs_other_hosts for row in rows):

@@ -97,7 +97,9 @@ def _plan(session: Session, request: RepairRequest) -> tuple[Executor, Plan | No
         clock=session.clock,
         environment=environment,
         reporter=session,
-        search=lambda _: search_for(login, request.data_dir, None, (), host, environment, selects=True),
+        search=lambda _: search_for(
+            login, request.data_dir, None, (), host, environment, selects=True, identities=request.login.held_identities
+        ),
         checks=[check for check in ALL if check.name in request.checks],
         skipped=request.skipped,
         has_driver=True,

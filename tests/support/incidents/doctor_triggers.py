@@ -23,10 +23,12 @@ from backstay.doctor.facts import (
     Facts,
     History,
     LargeKey,
+    MissingFile,
     OtherStore,
     PrivatePath,
     StoredFacts,
 )
+from backstay.doctor.saved_backup import SavedBackup
 from backstay.errors import findings
 from backstay.errors.findings import Severity
 from backstay.errors.unknown import Unknown
@@ -153,6 +155,10 @@ FORBIDDEN = KubectlResult(
 TRIGGERS: dict[str, Callable[[], Facts]] = {
     "no-installation": lambda: facts(
         discovery=Discovery((), None, (), ("/etc/kubernetes/manifests/etcd.yaml",)), installation=None, live=None
+    ),
+    "control-plane-files-missing": lambda: facts(
+        missing_files=(MissingFile("/etc/kubernetes/pki/sa.key", False, ("kube-apiserver",)),),
+        backup_with_files=SavedBackup(repository="near", id="abc-1", time=NOW),
     ),
     "several-installations": lambda: facts(
         discovery=Discovery((INSTALLATION, replace(INSTALLATION, data_dir=Path("/srv/etcd"))), INSTALLATION, (), ())

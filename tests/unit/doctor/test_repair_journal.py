@@ -31,10 +31,16 @@ def test_every_step_is_read_and_written_as_released(stored: Path, tmp_path: Path
     assert {type(step) for step in found.repair.steps} == set(steps._KINDS.values()) - {
         steps.Restart,
         steps.RenewKubeletCertificate,
+        steps.RestoreFile,
     }
     assert steps.step_from_json({"step": "RenewKubeletCertificate"}) == steps.RenewKubeletCertificate()
     written = json.loads(json.dumps(list(map(steps.step_to_json, found.repair.steps))))
     assert written == json.loads(stored.read_text().splitlines()[0])["plan"]["steps"]
+
+
+def test_the_steps_that_use_a_backup_are_read_and_written_as_released() -> None:
+    stored = json.loads(GOLDEN.with_name("repair_steps_from_backup.json").read_text())
+    assert [json.loads(json.dumps(steps.step_to_json(steps.step_from_json(step)))) for step in stored] == stored
 
 
 @pytest.mark.parametrize("change", [('"format":1', '"format":2'), ('"Promote"', '"Demote"')])

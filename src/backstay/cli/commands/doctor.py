@@ -121,6 +121,7 @@ def command(
     fix: bool,
     cause: str,
     undo: bool,
+    identity: tuple[str, ...],
     unpacking: Unpacking,
     connection: ConnectionSettings,
 ) -> int:
@@ -133,7 +134,7 @@ def command(
     --fix saves what it will change, and makes the repair. Where possible, it then compares etcd's keys with those from before. If
     etcd is then in a worse state, --fix undoes the repair. Without --cause, `--fix --yes` makes only two repairs: freeing space
     after the alarm NOSPACE, and correcting the permissions of etcd's data and private keys. With --hosts, it repairs all hosts in
-    one plan, one after the other.
+    one plan, one after the other. If the repair restores a file from a backup that this host cannot decrypt, add --identity.
 
     The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a new diagnosis.
     To accept a warning for good, add its code to `accept_warnings` of the cluster in backstay.toml.
@@ -161,6 +162,7 @@ def command(
             upgrade_to=before_upgrade,
             fix=fix,
             cause=cause,
+            identities=identity,
         )
     environment, survivors = call.environment, tuple(map(parse_survivor, seen))
     host = LocalHost(host_root(environment)) if snapshot or data_dir else host_to_examine(connection, environment)
@@ -172,7 +174,7 @@ def command(
     is_debug = "true" in given_flags(click.get_current_context()).get("debug", ())
 
     def search(progress: Progress) -> Search:
-        found = search_for(connection, data_dir, snapshot, backups, host, environment)
+        found = search_for(connection, data_dir, snapshot, backups, host, environment, identities=identity)
         if is_debug and found.discovery is not None:
             found = replace(found, looked_at=(*found.looked_at, *found.discovery.looked_at))
         reading = replace(unpacking, progress=progress)

@@ -43,6 +43,7 @@ from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.repairs import HostRepair, RepairRequest, lock_hosts, plan_repairs, repair_hosts
 from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.identities import given_identities
 from backstay.telemetry import Progress
 
 _INTERNAL_FIELDS = (
@@ -74,13 +75,16 @@ def examine_hosts(
     upgrade_to: str,
     fix: bool,
     cause: str,
+    identities: tuple[str, ...],
 ) -> int:
     """Show the diagnosis, after the repairs if there are any. Returns the exit status."""
     refuse_other_options(
-        ("--only", "--skip", "--user", "--password", "--data-dir", "--fix", "--cause", "--before-upgrade")
+        ("--only", "--skip", "--user", "--password", "--data-dir", "--fix", "--cause", "--before-upgrade", "--identity")
     )
     connection = ask_password(connection)
-    names, login = tuple(check.name for check in checks), Login(connection.user, connection.password)
+    names = tuple(check.name for check in checks)
+    keys = tuple(text for _, text in given_identities(identities, call.environment)) if identities else ()
+    login = Login(connection.user, connection.password, keys)
     repairs: list[HostRepair] = []
     with call.progress() as progress, connected_hosts(call, host_names, progress) as hosts:
         if fix and not call.dry_run:

@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
 
+from backstay.backups.assessment.last_report import AssessmentReport
 from backstay.backups.restore import backup_files
 from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Facts, History, LiveFacts, Refusal, StoredFacts
@@ -22,10 +23,12 @@ from backstay.doctor.probes import (
     members,
     peer_ports,
     preflight,
+    saved_files,
     store,
     vitals,
 )
 from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.saved_backup import ReadBackups, no_backups
 from backstay.doctor.vitals.history import Sample
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, suggest
@@ -87,6 +90,9 @@ class Search:
     read_released: Callable[[], tuple[str, ...]] = tuple
     counts_since: Callable[[datetime], Iterable[KeyCount]] = lambda _: ()
     read_troubles: Callable[[], tuple[Finding, ...]] = tuple
+    last_report: AssessmentReport | None = None
+    """This host's record of the control-plane files in its last backup."""
+    read_backups: ReadBackups = no_backups
     probe: bool = False
     upgrade_to: str = ""
     seen: tuple[Survivor, ...] = ()
@@ -151,10 +157,7 @@ def _of_host(
 ) -> Facts | Unknown:
     """Three rounds, of which each needs the facts of the one before: the members, the host, and what the backups add."""
     progress.begin("asking the members", None)
-    installed = probes.start(
-        "the processes",
-        lambda: machine.with_installation(asked, search.discovery, host, clock, stands_by=bool(search.seen)),
-    ).result_or_error()
+    installed = probes.start("the processes", partial(_with_installation, asked, search, host, clock)).result_or_error()
     if isinstance(installed, Unknown):
         return installed
     directories, silent = (*search.named_backups, *search.backup_directories), installed.silent_mounts
@@ -174,6 +177,11 @@ def _of_host(
         "breaks": probes.start("the holds in the repositories", search.read_breaks, _STATUS, calls_program=True),
         "backup_troubles": probes.start("the state of the backups", search.read_troubles, _STATUS, calls_program=True),
         "other_stores": probes.start("other data directories", lambda: store.other_stores(installed, host)),
+        "backup_with_files": probes.start(
+            "which backup contains the missing files",
+            lambda: saved_files.backup_with(installed.missing_files, search.read_backups),
+            _STATUS,
+        ),
     }
     facts = replace(installed, live=_live(installed, probes, clock))
     # An API server without etcd may hang, and that must not delay the diagnosis of etcd.
@@ -224,6 +232,13 @@ def _of_host(
         last = replace(last, refusal=refused)
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
     return Probes(PROGRAM_SECONDS).start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
+
+
+def _with_installation(facts: Facts, search: Search, host: Host, clock: Clock) -> Facts:
+    facts = machine.with_installation(facts, search.discovery, host, clock, stands_by=bool(search.seen))
+    if search.last_report is None:
+        return facts
+    return replace(facts, missing_files=saved_files.missing_files(facts, search.last_report.expected))
 
 
 def _refusal(facts: Facts, host: Host, clock: Clock) -> Refusal | None:

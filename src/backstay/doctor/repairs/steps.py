@@ -17,7 +17,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 from backstay import errors
 from backstay.cluster import api_server
@@ -38,6 +38,7 @@ from backstay.host.member.kubelet import Kubelet
 from backstay.host.member.unit import UnitMember
 from backstay.recover.host import kubelet_certificate
 from backstay.recover.join.comparison import compare_learner
+from backstay.repository.points.companions import CompanionFile
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.text.plural import counted
@@ -172,7 +173,7 @@ class WriteFile(Step):
     new_parents: int = 0
 
     @classmethod
-    def of(cls, what: str, path: Path, after: str, mode: int = 0o644) -> WriteFile:
+    def of(cls, what: str, path: Path, after: str, mode: int = 0o644) -> Self:
         """The step that gives `path` this content."""
         missing = [parent for parent in path.parents if not file_status.exists(parent)]
         return cls(what=what, path=path, before=text_of(path), after=after, mode=mode, new_parents=len(missing))
@@ -213,6 +214,34 @@ class WriteFile(Step):
                     parent.rmdir()
         elif text != text_of(self.path):
             rewrite(machine.disk, self.path, text.encode(errors="surrogateescape"), mode=self.mode)
+
+
+@dataclass(frozen=True)
+class RestoreFile(WriteFile):
+    """Write a file with content from a backup. A new file gets the owner `uid` and `gid`; -1 keeps the current user or group."""
+
+    uid: int = -1
+    gid: int = -1
+
+    @classmethod
+    def of_saved(cls, file: CompanionFile, host: HostFiles) -> RestoreFile:
+        """Return the step that restores `file` to its original path, with its original owner and mode."""
+        listed = file.listed
+        text = file.content.decode(errors="surrogateescape")
+        step = cls.of("", host.path(listed.path), text, listed.mode & 0o777)
+        return replace(step, uid=listed.uid, gid=listed.gid)
+
+    def __str__(self) -> str:
+        return super().__str__() if self.what else f"restore {self.path}"
+
+    def apply(self, machine: Machine) -> None:
+        super().apply(machine)
+        if self.before is None and os.geteuid() == 0:
+            os.chown(self.path, self.uid, self.gid, follow_symlinks=False)
+
+    def diff(self, *, is_undo: bool = False) -> Iterator[str]:
+        """Yield nothing, because a saved file may contain a secret in any format."""
+        return iter(())
 
 
 @dataclass(frozen=True)
@@ -536,7 +565,9 @@ class Defragment(Step):
         online.disarm(machine.cluster, machine.clock)
 
 
-_KINDS: Mapping[str, type[Step]] = {kind.__name__: kind for kind in (*Step.__subclasses__(), *Restart.__subclasses__())}
+_KINDS: Mapping[str, type[Step]] = {
+    kind.__name__: kind for base in (Step, Restart, WriteFile) for kind in base.__subclasses__()
+}
 
 
 def step_to_json(step: Step) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from backstay.doctor import service
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import ApiServerFacts, Facts
 from backstay.doctor.repairs.settings import Draft
-from backstay.doctor.repairs.steps import Repair, RestartPod, RestartUnit, WriteFile, free_name
+from backstay.doctor.repairs.steps import Repair, RestartPod, WriteFile, free_name
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects import administrators
 from backstay.doctor.subjects.installation import CHECK_NOT_RUN
@@ -207,7 +207,7 @@ def _correct_flags(facts: Facts, proof: Finding) -> Advice:
         changes["etcd-cafile"], copies = _visible_authority(facts, etcd, server)
     if not all(changes.values()) or not draft.change(changes):
         return Decision(proof.remedy, suggest(READ_ONLY, "sudo grep -n etcd {}", server.manifest))
-    restart = RestartUnit(server.unit) if server.unit else RestartPod(API_SERVER, server.manifest, is_changed=True)
+    restart = service.restart_api_server(server, is_changed=True)
     flags = " and ".join(f"--{name}" for name in changes)
     return Repair(f"correct {flags} of the API server", (*copies, *draft.steps, restart))
 

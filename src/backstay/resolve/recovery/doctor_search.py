@@ -27,7 +27,7 @@ from backstay.history.holds import Suspicion, warnings_among
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
 from backstay.host import Host, LocalHost
-from backstay.host.discovery import EtcdHost, Installation, discover
+from backstay.host.discovery import EtcdHost, Installation, InstallationKind, discover
 from backstay.host.probe import PROGRAM_SECONDS, Probe
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.recover.host.facts import files_of
@@ -42,6 +42,7 @@ from backstay.resolve.recovery.configured_backups import (
 from backstay.resolve.recovery.login import configured_connection, with_configured_login
 from backstay.resolve.recovery.own_backups import former_members, own_backups, remembered_members
 from backstay.resolve.repositories import Access
+from backstay.resolve.saved_files import last_report, read_saved_backups
 from backstay.runtime import file_status
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
@@ -72,10 +73,12 @@ def search_for(
     environment: Mapping[str, str],
     *,
     selects: bool = False,
+    identities: tuple[str, ...] = (),
 ) -> Search:
     """Where to search; `looked_at` explains the choice.
 
     On a host with several etcds, and always if it `selects`, `data_dir` selects one of them. Otherwise only its files are examined.
+    `identities` are the values of --identity, which decrypt the control-plane files in the backups.
     """
     if data_dir is not None and snapshot is not None:
         raise errors.USAGE.error(
@@ -105,7 +108,7 @@ def search_for(
     except errors.BackstayError as problem:
         notes = (*notes, f"the members were not asked: {problem}")
     etcd, urls = _examined(discovery, connection, options, host)
-    places = find_configured_backups(urls, environment, host) if etcd or urls else ConfiguredBackups()
+    places = _backups_of(etcd, urls, environment, host)
     if places.repositories:
         notes = (
             *notes,
@@ -114,7 +117,7 @@ def search_for(
                 ", ".join(places.repositories),
             ),
         )
-    access = Access.from_arguments((), environment).for_recovery(host.root)
+    access = Access.from_arguments(identities, environment).for_recovery(host.root)
     if places.configuration is not None:
         access = access.of(places.configuration)
     cluster = places.cluster
@@ -122,7 +125,7 @@ def search_for(
     last_backups = tuple(backups[-1] for backups in remembered) or _before_upgrade(cluster, access)
     if connection.names_etcd and discovery.chosen is not None and not _reaches(options, discovery.chosen):
         last_backups = ()  # the user has named another etcd
-    return Search(
+    search = Search(
         discovery,
         options=options,
         looked_at=notes,
@@ -143,6 +146,20 @@ def search_for(
         counts_since=partial(_counts_since, cluster, access, host),
         read_troubles=partial(_read_troubles, places, last_backups, access, host),
     )
+    if cluster is None or not last_backups:
+        return search
+    read_backups = partial(read_saved_backups, cluster, access, silent_repositories(cluster, host))
+    return replace(search, last_report=last_report(cluster, access), read_backups=read_backups)
+
+
+def _backups_of(
+    etcd: Installation | None, urls: tuple[str, ...], environment: Mapping[str, str], host: Host
+) -> ConfiguredBackups:
+    """Without its manifest, the address of etcd is only kubeadm's default, so the only cluster of backstay.toml is used too."""
+    places = find_configured_backups(urls, environment, host) if etcd or urls else ConfiguredBackups()
+    if places.cluster is None and etcd is not None and etcd.kind is InstallationKind.KUBEADM_FILES:
+        return find_configured_backups((), environment, host)
+    return places
 
 
 def _reach(connection: ConnectionSettings, discovery: EtcdHost, host: Host, environment: Mapping[str, str]) -> Reached:

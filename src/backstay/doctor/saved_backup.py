@@ -1,0 +1,36 @@
+"""A backup from which `doctor` can restore control-plane files."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from backstay.formats.assessment import NOT_ASSESSED, Assessment
+from backstay.repository.points.companions import CompanionFile
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SavedBackup:
+    """One backup in the configured `repository`, with its control-plane files."""
+
+    repository: str
+    id: str
+    time: datetime
+    is_own: bool = True
+    """Whether this host took the backup. The backups of other hosts contain other certificates and addresses."""
+    assessment: Assessment = NOT_ASSESSED
+    files: tuple[CompanionFile, ...] | None = field(default=None, repr=False)
+    """None if no available identity decrypts the backup."""
+
+    def __str__(self) -> str:
+        return f"{self.repository}@{self.id} of {self.time:%Y-%m-%d %H:%M} UTC"
+
+
+type ReadBackups = Callable[[], Generator[SavedBackup]]
+"""Yields one backup for each version of the control-plane files, newest first. Each backup is read only when it is needed."""
+
+
+def no_backups() -> Generator[SavedBackup]:
+    """The `ReadBackups` of a host without backstay.toml."""
+    yield from ()

@@ -1,0 +1,199 @@
+"""Manifests, certificates and keys that this host has lost, and that one of its backups contains."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.backups.companions.paths import MANIFEST
+from backstay.doctor import service
+from backstay.doctor.chain import Link, Role
+from backstay.doctor.facts import Facts, MissingFile
+from backstay.doctor.repairs.steps import Repair, RestartPod, RestoreFile, Step
+from backstay.doctor.rule import Advice, Rule, check
+from backstay.doctor.saved_backup import SavedBackup
+from backstay.doctor.subjects import api_server, installation, kubelet, tls
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, Command, suggest
+from backstay.errors.unknown import Unknown, known
+from backstay.host.bootstrap_guard_manifest import guarded_manifest
+from backstay.host.control_plane import API_SERVER, ETCD
+from backstay.host.discovery import HostFiles, etcd_flags
+from backstay.host.discovery.pod_manifest import read_pod
+from backstay.host.discovery.urls import ADVERTISED, urls_of
+from backstay.recover.host.new_host import is_new
+from backstay.repository.points.companions import CompanionFile
+from backstay.text.plural import counted, enumerated
+from backstay.verdict.state import FIRST_REVISION
+
+FILES_MISSING = declare(
+    "control-plane-files-missing",
+    Severity.ERROR,
+    "A manifest, certificate or private key that the control plane needs is missing from this host, but an earlier backup "
+    "contained it.",
+    "run `sudo backstay doctor`, which names the backup and prints the command that restores the files. If you removed a file "
+    "on purpose, add its path to `given_up` in backstay.toml",
+)
+
+_MOST_NAMED = 4
+_IDENTITY = Command(" --identity operator.key")
+_WHERE_IS_THE_KEY = "replace operator.key with the path of your private key or recovery kit"
+
+
+@check("saved-files", "control-plane files that are missing since the last backup")
+def saved_files(facts: Facts) -> Iterator[Finding]:
+    """Report the missing files, unless no backup contains them: then the findings of the other checks apply."""
+    if missing := _missing(facts):
+        names = [file.path if len(missing) == 1 else Path(file.path).name for file in missing]
+        if len(names) > _MOST_NAMED:
+            names[_MOST_NAMED - 1 :] = [counted(len(names) - _MOST_NAMED + 1, "other file")]
+        evidence = f"{enumerated(names)} {'is' if len(missing) == 1 else 'are'} missing"
+        found = FILES_MISSING.at("this host", evidence)
+        yield found if _role(facts, found) is Role.CAUSE else replace(found, severity=Severity.WARNING)
+
+
+def _missing(facts: Facts) -> list[MissingFile]:
+    """A manifest that was only moved, by an operator or by an unfinished recovery, has its own advice."""
+    if facts.backup_with_files is None or facts.open_recovery:
+        return []
+    if facts.moved_manifest is not None and _lacks_manifest_of(ETCD, facts):
+        return []
+    if _lacks_manifest_of(API_SERVER, facts):
+        is_etcd_empty = facts.serves and facts.revision == FIRST_REVISION  # the nodes would stop their pods
+        if facts.moved_api_manifest is not None or is_etcd_empty:
+            return []
+    return list(facts.missing_files)
+
+
+def _lacks_manifest_of(program: str, facts: Facts) -> bool:
+    return any(file.is_manifest and program in file.programs for file in facts.missing_files)
+
+
+def _role(facts: Facts, proof: Finding) -> Role:
+    """A running program keeps its files in memory, and no request depends on the controllers."""
+    programs = {program for file in facts.missing_files for program in file.programs}
+    stops_api_server = API_SERVER in programs and (facts.api_server is None or facts.is_api_server_down)
+    has_broken_certificate = any(found.problem or found.key_problem for found in facts.certificates)
+    is_cause = (ETCD in programs and not facts.serves) or (stops_api_server and facts.serves) or has_broken_certificate
+    return Role.CAUSE if is_cause else Role.RISK
+
+
+def _summary(facts: Facts) -> str:
+    summary = "This host has lost files that the control plane needs"
+    if isinstance(facts.backup_with_files, SavedBackup):
+        summary += f". The backup {facts.backup_with_files} contains them"
+    if _has_no_control_plane(facts) and (stores := known(facts.other_stores)):
+        summary += f", and etcd's data is still in {stores[0].directory}"
+    return summary
+
+
+def _has_no_control_plane(facts: Facts) -> bool:
+    return facts.discovery is not None and is_new(facts.discovery)
+
+
+def _cause(facts: Facts) -> str:
+    if _has_no_control_plane(facts):
+        return installation.nothing_starts_etcd.cause
+    if any(file.is_manifest for file in facts.missing_files):
+        return kubelet.manifest_missing.cause
+    return tls.wrong.cause
+
+
+def _advise(facts: Facts, proof: Finding) -> Advice:
+    """`recover` reinstalls a whole control plane. Otherwise only the files are restored, and etcd keeps its data and its peers."""
+    backup = facts.backup_with_files
+    assert backup is not None
+    if isinstance(backup, Unknown):
+        return backup
+    members = sorted({member.name for member in facts.remembered_members} - facts.former_members)
+    if _has_no_control_plane(facts) and len(members) <= 1:
+        recover = suggest(OWN, "sudo backstay recover")
+        return with_identity(recover) if backup.files is None else recover
+    if backup.files is None:
+        return fix_with_identity(_cause(facts))
+    try:
+        restored = list(_restore_steps(backup, facts))
+    except ValueError:  # the manifest has a form in which etcd's flags cannot be changed
+        return suggest(OWN, "sudo backstay recover")
+    return Repair(f"restore the missing files from the backup {backup}", (*restored, *_restart_steps(facts)))
+
+
+def with_identity(command: Command) -> Command:
+    """Add --identity to `command`, for a backup that the host cannot decrypt by itself."""
+    return suggest(OWN, "{}{}", command, _IDENTITY, note=_WHERE_IS_THE_KEY)
+
+
+def fix_with_identity(cause: str) -> Command:
+    """Return the command that repairs `cause` once an operator supplies the identity."""
+    return with_identity(suggest(OWN, "sudo backstay doctor --fix --cause {}", cause))
+
+
+def _restore_steps(backup: SavedBackup, facts: Facts) -> Iterator[Step]:
+    """Manifests come last, because the kubelet starts a pod as soon as its manifest appears.
+
+    A missing manifest may refer to further files, such as a kubeconfig, so those are restored with it.
+    """
+    assert backup.files is not None
+    host = HostFiles(facts.root)
+    missing = {file.path for file in facts.missing_files}
+    manifests = [file for file in backup.files if file.listed.path in missing and file.listed.kind == MANIFEST]
+    for file in backup.files:
+        path = file.listed.path
+        if file.listed.kind == MANIFEST or file.listed.link:
+            continue
+        is_wanted = _has_no_control_plane(facts) or any(path.encode() in manifest.content for manifest in manifests)
+        if path in missing or (is_wanted and not os.path.lexists(host.path(path))):
+            yield RestoreFile.of_saved(file, host)
+    for manifest in manifests:
+        yield RestoreFile.of_saved(_guarded(manifest, host), host)
+
+
+def _guarded(manifest: CompanionFile, host: HostFiles) -> CompanionFile:
+    """Return `manifest`, changed so that an etcd that has also lost its WAL does not create a new, empty cluster."""
+    text = manifest.content.decode()
+    pod = read_pod(text)
+    if ETCD not in pod.programs:
+        return manifest
+    container = pod.container_of(ETCD)
+    flags = etcd_flags.of_words(container.arguments_of(ETCD) or ())
+    wal = container.on_host(flags.get("wal-dir") or f"{flags.get('data-dir', '')}/member/wal")
+    if wal is not None and host.names(wal, "*.wal"):
+        return manifest
+    guarded = guarded_manifest(text, flags.get("name", "default"), urls_of(flags, ADVERTISED))
+    return replace(manifest, content=guarded.encode())
+
+
+def _restart_steps(facts: Facts) -> Iterator[Step]:
+    """Restart only the programs that are down. The others still have the files in memory."""
+    host = HostFiles(facts.root)
+    for file in facts.missing_files:
+        if file.is_manifest and file.programs[0] in (ETCD, API_SERVER):
+            yield RestartPod(file.programs[0], host.path(file.path), is_changed=True)
+    programs = {program for file in facts.missing_files if not file.is_manifest for program in file.programs}
+    if ETCD in programs and not facts.etcd_processes and facts.installation and not _lacks_manifest_of(ETCD, facts):
+        yield from service.restart_steps(facts, facts.installation, ())
+    if API_SERVER in programs and facts.api_server is not None and facts.is_api_server_down:
+        yield service.restart_api_server(facts.api_server)
+
+
+def _rule_for(cause: str) -> Rule:
+    return Rule(
+        Link.PROCESS,
+        cause,
+        (FILES_MISSING,),
+        _advise,
+        role=_role,
+        summary=_summary,
+        when=lambda facts: _cause(facts) == cause,
+        explains=(
+            *(installation.NOTHING_STARTS_ETCD, installation.NO_INSTALLATION),
+            *(kubelet.MANIFEST_MISSING, api_server.MANIFEST_MISSING, tls.CERTIFICATE_UNREADABLE),
+        ),
+    )
+
+
+control_plane_missing = _rule_for(installation.nothing_starts_etcd.cause)
+manifest_missing = _rule_for(kubelet.manifest_missing.cause)
+certificate_missing = _rule_for(tls.wrong.cause)

@@ -1,0 +1,89 @@
+"""Reads the control-plane files in the configured repositories, so that `doctor` can restore files that a host has lost."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Generator, Iterator
+from dataclasses import replace
+
+from backstay import errors
+from backstay.backups.assessment.last_report import AssessmentReport, read_newest_report, report_file
+from backstay.blobs.wrappers.retry import RetryPolicy
+from backstay.config.model import Cluster, Form
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.doctor.saved_backup import SavedBackup
+from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.companions import CompanionFile, companions_of, contents_of
+from backstay.repository.points.reader import PointReader
+from backstay.repository.repository import Repository
+from backstay.resolve.repositories import Access, opened_repository, state_of
+from backstay.resolve.repository_names import Named
+from backstay.telemetry import SilentReporter
+
+_RETRY_POLICY = RetryPolicy(attempts=2, total_seconds=5.0)
+
+
+def last_report(cluster: Cluster, access: Access) -> AssessmentReport | None:
+    """Return this host's record of the files in its last backup, without the files that backstay.toml gives up."""
+    report = read_newest_report(report_file(access.state_directory, cluster.name, cluster.repositories[0].name))
+    if report is None:
+        return None
+    expected = {path: file for path, file in report.expected.items() if path not in cluster.given_up}
+    return report._replace(expected=expected)
+
+
+def read_saved_backups(cluster: Cluster, access: Access, silent: Collection[str]) -> Generator[SavedBackup]:
+    """Yield the backups of each repository, newest first, skipping the `silent` repositories, whose mounts hang.
+
+    If a repository cannot be read, its error is raised after the backups of the other repositories.
+    """
+    assert access.configuration is not None
+    problem: errors.BackstayError | None = None
+    for entry in cluster.repositories:
+        if entry.form is not Form.REPOSITORY:
+            continue
+        if entry.name in silent:
+            problem = errors.STORAGE_UNREACHABLE.error(f"the file system of {entry.name} does not respond")
+            continue
+        named = replace(access, named=Named(entry, access.configuration, access.configuration_file()))
+        try:
+            with opened_repository(entry.location, named, SilentReporter(), _RETRY_POLICY, read_only=True) as opened:
+                yield from _backups_in(opened, entry.name, cluster.name, named)
+        except errors.BackstayError as caught:
+            problem = caught
+    if problem is not None:
+        raise problem
+
+
+def _backups_in(repository: Repository, name: str, cluster: str, access: Access) -> Iterator[SavedBackup]:
+    state = state_of(access, repository)
+    own_writer = state.signing_key().public if state.has_signing_key() else None
+    points = sorted(read_catalogue(repository).of_cluster(cluster), key=lambda point: point.time, reverse=True)
+    seen = set()
+    for point in points:
+        runs = tuple(run.name for run in point.of_kind(ObjectClass.COMPANIONS))
+        if not runs or (runs, point.assessment) in seen:
+            continue
+        seen.add((runs, point.assessment))
+        try:
+            files = _files_of(repository, point, access)
+        except DAMAGE:
+            continue  # `status` reports corrupt backups, and an older backup may contain the same files
+        yield SavedBackup(
+            repository=name,
+            id=point.id,
+            time=point.time,
+            is_own=point.writer == own_writer,
+            assessment=point.assessment,
+            files=files,
+        )
+
+
+def _files_of(repository: Repository, point: Manifest, access: Access) -> tuple[CompanionFile, ...] | None:
+    try:
+        reader = PointReader(repository, point)
+        listing = companions_of(reader)
+        assert listing is not None
+        return tuple(contents_of(reader, listing, access.identities()))
+    except errors.KeyUnavailable, errors.CompanionsSealed:
+        return None
