@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.agent.problems import Problem, Trouble
@@ -28,6 +29,7 @@ from backstay.telemetry import Reporter
 
 _RETRY_SECONDS = 60.0
 _REPORT_SECONDS = 10.0
+_STOP_SECONDS = 30.0
 _ALERT_SECONDS = 10.0
 """A problem causes an alert when it has lasted this long."""
 _RESTART_SECONDS = 90.0
@@ -42,6 +44,13 @@ _OF_RESTART = (
 )
 
 
+class _ArchiveThread(NamedTuple):
+    thread: threading.Thread
+    location: str
+    is_stopped: threading.Event
+    reports: _Reports
+
+
 class Archives(Closing):
     """One thread for each archive, until `close`. If an archive fails, its thread reports the error and retries after a minute."""
 
@@ -50,7 +59,7 @@ class Archives(Closing):
         self._clock = clock
         self._scale = scale
         self._is_over = threading.Event()
-        self._threads: dict[tuple[str, str], threading.Thread] = {}
+        self._threads: dict[tuple[str, str], _ArchiveThread] = {}
         self._reports: dict[str, list[_Reports]] = {}
         self._snapshots: dict[str, SharedSnapshot] = {}
         self._tell: dict[str, Callable[[Trouble], None]] = {}
@@ -68,19 +77,32 @@ class Archives(Closing):
     ) -> None:
         """Start an archive of `cluster` in each of `copies` that is a repository, unless that archive is already running.
 
+        If a repository has moved, its archive restarts at the new location.
+
         `state` is the state directory of this host. `tell` sends the alert that is due, if any.
         """
         self._tell[cluster] = tell
         repositories = [copy for copy in copies if isinstance(copy, RepositoryCopy)]
         for copy in repositories:
+            self._stop_if_moved(cluster, copy)
             if (cluster, copy.name) not in self._threads:
                 self._snapshots.setdefault(cluster, SharedSnapshot(copy.tools.spill, len(repositories)))
                 reports = _Reports(cluster, copy.name, state, self._reporter, self._clock)
                 self._reports.setdefault(cluster, []).append(reports)
-                work = partial(with_known_values(self._work), copy, options, state, reports)
+                is_stopped = threading.Event()
+                work = partial(with_known_values(self._work), copy, options, state, reports, is_stopped)
                 thread = threading.Thread(target=work, name=f"archive-{copy.name}", daemon=True)
-                self._threads[cluster, copy.name] = thread
+                self._threads[cluster, copy.name] = _ArchiveThread(thread, copy.location, is_stopped, reports)
                 thread.start()
+
+    def _stop_if_moved(self, cluster: str, copy: RepositoryCopy) -> None:
+        running = self._threads.get((cluster, copy.name))
+        if running is None or running.location == copy.location:
+            return
+        running.is_stopped.set()
+        running.thread.join(_STOP_SECONDS)  # the old storage may hang
+        del self._threads[cluster, copy.name]
+        self._reports[cluster] = [reports for reports in self._reports[cluster] if reports is not running.reports]
 
     def require_trusted(self) -> None:
         """Raise `WRITER_REVOKED` if every archive has stopped because the key of this host was revoked."""
@@ -92,7 +114,9 @@ class Archives(Closing):
     def close(self) -> None:
         """End all threads, and wait for them."""
         self._is_over.set()
-        for thread in (*self._threads.values(), self._alerting):
+        for running in self._threads.values():
+            running.is_stopped.set()
+        for thread in (*(running.thread for running in self._threads.values()), self._alerting):
             thread.join()
 
     def _alert(self) -> None:
@@ -110,9 +134,14 @@ class Archives(Closing):
                     self._tell[cluster](trouble)
 
     def _work(
-        self, copy: RepositoryCopy, options: Callable[[], ConnectionOptions], state: Path, reports: _Reports
+        self,
+        copy: RepositoryCopy,
+        options: Callable[[], ConnectionOptions],
+        state: Path,
+        reports: _Reports,
+        is_stopped: threading.Event,
     ) -> None:
-        while not self._is_over.is_set():
+        while not is_stopped.is_set():
             try:
                 intervals = Intervals().faster(self._scale)
                 job = ArchiveJob(
@@ -128,7 +157,7 @@ class Archives(Closing):
                 )
                 keep_archive(
                     job,
-                    self._is_over.is_set,
+                    is_stopped.is_set,
                     clock=self._clock,
                     entropy=os.urandom,
                     report=reports.status,
@@ -138,7 +167,7 @@ class Archives(Closing):
             except Exception as defect:  # any error: the other archives and the backups must continue
                 problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
                 reports.stopped(problem)
-                self._is_over.wait(_RETRY_SECONDS / self._scale)
+                is_stopped.wait(_RETRY_SECONDS / self._scale)
 
 
 def _trouble_of(archives: Sequence[_Reports], now: float, scale: float) -> Trouble | None:

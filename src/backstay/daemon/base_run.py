@@ -33,6 +33,7 @@ from backstay.backups.restore.restore import RestoredPoint
 from backstay.backups.restore.verify import Drill
 from backstay.config.model import Cluster, Configuration
 from backstay.config.objectives import promise_of
+from backstay.config.parser import load
 from backstay.daemon.alerts import Alerts
 from backstay.daemon.options import RunOptions
 from backstay.daemon.report_deadline import time_limit, time_to_next_run
@@ -57,6 +58,7 @@ class BaseRun(ABC):
 
     def __init__(self, options: RunOptions, file: Path, configuration: Configuration, reporter: Reporter) -> None:
         self._options = options
+        self._file = file
         self._configuration = configuration
         self._reporter = reporter
         self._clock = SystemClock()
@@ -90,6 +92,7 @@ class BaseRun(ABC):
         """Hold the lock, and first deal with what a killed run has left. Raises `RUN_AT_WORK`."""
         progress = self._wiring.tools.progress
         with self._lock(waits=self._options.is_test or self._options.is_backup):
+            self._require_unmoved()
             # Before any work, because this run may be killed at the same step.
             self._report_killed_run()
             self._publish_start()
@@ -153,6 +156,20 @@ class BaseRun(ABC):
                 stack.enter_context(lock(waits=True))
             self._memory = self._journal.load()  # the last holder of the lock may have changed it
             yield
+
+    def _require_unmoved(self) -> None:
+        """Raise `RUN_AT_WORK` if `copy --switch` has moved a repository since this run read backstay.toml."""
+        try:
+            entries = load(self._file).repositories
+        except errors.BackstayError:  # the next run reports an invalid file
+            return
+        for name, location in self._cluster.places.items():
+            if name in entries and entries[name].location != location:
+                raise errors.RUN_AT_WORK.error(
+                    f"the location of {name} changed while this run was starting",
+                    where=str(self._file),
+                    next_step="run the command again",
+                )
 
     def _report_killed_run(self) -> None:
         began = self._journal.unfinished_attempt(self.role)

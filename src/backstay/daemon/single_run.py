@@ -33,7 +33,10 @@ def run_once(run: AgentRun | MaintainerRun, show: Show, archives: Archives | Non
 def back_up_now(options: RunOptions, reporter: Reporter) -> AgentReport:
     """The run of `backstay backup`, which prints its own result."""
     results: list[RunResult] = []
-    run_once(load_run(options, reporter), results.append)
+    try:
+        run_once(load_run(options, reporter), results.append)
+    except errors.RunAtWork:  # this run waited for `copy --switch`, and must use the new location
+        run_once(load_run(options, reporter), results.append)
     report = results[0].report
     assert isinstance(report, AgentReport)
     return report

@@ -28,6 +28,7 @@ RELEASES = "releases/"
 RECORD = "record/"
 DAMAGE_REPORTS = "damage/"
 QUARANTINE = "quarantine/"
+FORWARDING = "moved/"
 PREFIXES = (
     TRUST,
     KEYS,

@@ -93,6 +93,8 @@ class Repository:
         """What was written off; None until `written_off` has read it."""
         self.unchecked: tuple[str, ...] = ()
         """What could not be checked, if the repository was opened with its recovery kit although files are missing."""
+        self.forwarding = ""
+        """The warning about the forwarding note at this location; empty if the repository has not been moved."""
         self.warn: Callable[[str], None] = lambda text: None
         """Tells the user of a doubt that does not stop the command."""
         self.root_documents: dict[str, bytes] = {}

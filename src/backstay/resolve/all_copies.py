@@ -32,8 +32,9 @@ from backstay.policy.plain_retention import Retention
 from backstay.policy.retention.policy import Policy
 from backstay.repository.notes.tags import is_tag
 from backstay.repository.points.selection import choose_point
-from backstay.repository.repository import Documents
+from backstay.repository.repository import Documents, Repository
 from backstay.repository.retention.holds import Hold
+from backstay.resolve.change_lock import opened_for_change
 from backstay.resolve.default_repository import configured_repositories, repository_of
 from backstay.resolve.repositories import Access, full_location, opened_repository, state_of
 from backstay.resolve.repository_names import Named
@@ -234,17 +235,9 @@ class AllCopies:
 
     @contextmanager
     def _open_repository(self, name: str, accepts_remains: bool) -> Iterator[Place]:
-        access = self._accesses[name]
-        entry = self._entry(name)
-        has_warned = name in self._documents
-        with opened_repository(
-            self.location_of(name),
-            access,
-            SilentReporter() if has_warned else self._reporter,
-            self._retries(name),
-            read_only=not self._may_write,
-            accepts_remains=accepts_remains,
-        ) as repository:
+        with self._opened(name, accepts_remains) as repository:
+            access = self._accesses[name]
+            entry = self._entry(name)
             repository.warn = self._reporter.warn
             repository.documents = self._documents.setdefault(name, {})
             yield RepositoryPlace(
@@ -256,6 +249,21 @@ class AllCopies:
                 scratch=access.scratch,
                 now=SystemClock().now(),
             )
+
+    @contextmanager
+    def _opened(self, name: str, accepts_remains: bool) -> Iterator[Repository]:
+        has_warned = name in self._documents
+        reporter = SilentReporter() if has_warned else self._reporter
+        arguments = (self.location_of(name), self._accesses[name], reporter, self._retries(name))
+        if self._may_write and not accepts_remains:
+            with opened_for_change(*arguments) as (repository, access):
+                self._accesses[name] = access
+                yield repository
+        else:
+            with opened_repository(
+                *arguments, read_only=not self._may_write, accepts_remains=accepts_remains
+            ) as repository:
+                yield repository
 
     @contextmanager
     def _open_plain(self, name: str) -> Iterator[Place]:

@@ -41,7 +41,7 @@ class ChosenState:
     unread: tuple[Omission, ...] = ()
     """Why this repository may have a newer state. The caller reports these with `report_unread`."""
     elsewhere: tuple[Omission, ...] = ()
-    """Why another repository may have a newer state. `choose_copy` has already reported these."""
+    """Why another repository may have a newer state. `choose_copy` or `opened_repository` has already reported these."""
 
     @property
     def omissions(self) -> tuple[Omission, ...]:
@@ -97,13 +97,16 @@ def choose_state(
         warn_if_extra(repository, state.point, access, reporter)
     if is_default:
         warn_of_deletions(repository, state, access, reporter)
+    elsewhere = copies.omissions if is_default and copies is not None else ()
+    if repository.forwarding:
+        elsewhere = (*elsewhere, Omission(repository.forwarding))
     return ChosenState(
         repository=repository,
         state=state,
         points=points,
         last_sequence=catalogue.last_of(state.point.lineage),
         unread=tuple(unread),
-        elsewhere=copies.omissions if is_default and copies is not None else (),
+        elsewhere=elsewhere,
     )
 
 

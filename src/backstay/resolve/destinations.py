@@ -163,6 +163,7 @@ class Wiring:
             retention=entry.retention(cluster.tier),
             within=promise.verified_within,
             opened=opener(entry),
+            location=entry.location,
             opened_for_changes=opener(entry, cluster.name),
             state_of=self._state_of,
             tools=self.tools,

@@ -18,6 +18,7 @@ from backstay import errors
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import known, known_subjects
 from backstay.https.credential_variables import OWN_VARIABLE
+from backstay.resolve.forwarding import report_forwarding
 from backstay.resolve.host_root import host_root
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
 from backstay.resolve.repository_names import Named
@@ -354,6 +355,7 @@ def opened_repository(
     reads_only_new: bool = False,
     name: str = "",
     for_changes_of: str = "",
+    reports_forwarding: bool = True,
 ) -> Iterator[Repository]:
     """The repository at `location`, opened with the given identities, or else with this host's own and the configured ones.
 
@@ -368,6 +370,7 @@ def opened_repository(
     `for_changes_of` names the cluster whose timer only adds a batch, every two minutes. That takes the same few requests in every
     repository: unchanged trust documents come from the state directory, and only this cluster's last manifest is looked for.
     Suggested commands call the repository by its `name` in the configuration, if it has one.
+    A forwarding note is reported, unless the caller sets `reports_forwarding` to False and reports it later.
     """
     from backstay.blobs import parse_location
     from backstay.blobs.wrappers.read_only import ReadOnlyStore
@@ -386,6 +389,7 @@ def opened_repository(
         if accepts_remains and (remains := _remains(store, access)) is not None:
             for doubt in remains.unchecked:
                 reporter.warn(doubt)
+            report_forwarding(remains)
             yield remains
             return
         identities = access.given or access.identities()
@@ -405,13 +409,15 @@ def opened_repository(
                 "this repository is NOT encrypted: anyone who can read the storage can read the backups, which may "
                 "contain Secrets in plain text"
             )
+        if reports_forwarding and not for_changes_of:
+            report_forwarding(repository)
         seen = state_of(access, repository)
         seen.require_seen(repository, seen.lineage(for_changes_of) if for_changes_of else "")
         seen.see_new_root(repository)
         _require_known_to_kit(access, repository)
         more = asked_identities(access, repository)
         if more:
-            repository = open_repository(store, (*identities, *more), services=services)
+            repository.add_identities(more)
         repository.warn = reporter.warn
         if may_pin:
             repository.pin_store = writable

@@ -1,4 +1,4 @@
-"""Lets a copy take the place of a repository in backstay.toml, on the host that has made it and on the others."""
+"""Plans and commits the change of a repository's location in backstay.toml. `repository_switch` copies the backups first."""
 
 from __future__ import annotations
 
@@ -7,20 +7,18 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.agent.journal import RunJournal
 from backstay.backups.create.host_state import StateOfCopy
 from backstay.blobs.location import parse_location
 from backstay.config.model import Configuration
-from backstay.config.parser import read
+from backstay.config.parser import load, read
 from backstay.config.template import with_location
 from backstay.durable import LocalDisk, rewrite
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.repository import Repository, open_repository
-from backstay.repository.trust.rewrap import RewrapPlan, plan_rewrap, rewrap, slot_names
+from backstay.repository.repository import open_repository
+from backstay.resolve.change_lock import locked_directory
 from backstay.resolve.repositories import Access, opened_store, state_of
 from backstay.resolve.repository_names import Named
 from backstay.resolve.timer_credentials import TimerCredentials, access_to_new_location
-from backstay.telemetry import Reporter
 from backstay.text.encoding import decode_text
 
 _BY_HAND = "copy without --switch, and change the location in the file yourself"
@@ -28,13 +26,28 @@ _BY_HAND = "copy without --switch, and change the location in the file yourself"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Move:
-    """The repository `name` gets another `location`. `text` and `configuration` are the new content of `file`."""
+    """The repository `source` gets another `location`. `text` and `configuration` are the new content of `file`."""
 
-    name: str
+    source: Named
     location: str
     file: Path
     text: str
     configuration: Configuration
+
+    @property
+    def name(self) -> str:
+        """The name of the repository."""
+        return self.source.entry.name
+
+    @property
+    def clusters(self) -> list[str]:
+        """The names of the clusters that use the repository."""
+        return [cluster.name for cluster in self.configuration.clusters_of(self.name)]
+
+    @property
+    def is_done(self) -> bool:
+        """Whether backstay.toml already specified the new location when the command started."""
+        return _is_same_location(self.source.entry.location, self.location)
 
 
 def plan_move(named: Named | None, target: str) -> Move:
@@ -56,11 +69,40 @@ def plan_move(named: Named | None, target: str) -> Move:
         raise errors.USAGE.error(
             f"{named.entry.name} cannot move there", why=mistake.problem, next_step=mistake.suggestion
         )
-    return Move(name=named.entry.name, location=location, file=file, text=text, configuration=parsed.require(str(file)))
+    move = Move(source=named, location=location, file=file, text=text, configuration=parsed.require(str(file)))
+    if other := _repository_at(move.configuration, move):
+        raise errors.USAGE.error(
+            f"{move.name} cannot move to `{location}`, because {other} receives backups there",
+            where=str(file),
+            next_step="choose an empty location",
+        )
+    return move
 
 
-def switch_to_copy(move: Move, access: Access, reporter: Reporter) -> tuple[str, ...]:
-    """Change backstay.toml, and save the credentials of the copy, which `access` has. Returns those that could not be saved."""
+def revalidate(move: Move) -> Move:
+    """Plan `move` again for the current backstay.toml. Raises `USAGE` if an edit during the copy conflicts with it."""
+    current = load(move.file)
+    entry = current.repositories.get(move.name)
+    if entry is None:
+        conflict = f"{move.name} was removed"
+    elif entry.location != move.source.entry.location:
+        conflict = f"{move.name} was moved to `{entry.location}`"
+    elif current.state_dir != move.configuration.state_dir:
+        conflict = "`state_dir` was changed"
+    elif not {cluster.name for cluster in current.clusters_of(move.name)} <= set(move.clusters):
+        conflict = f"another cluster has started to use {move.name}"
+    else:
+        return plan_move(Named(entry, current, move.source.file), move.location)
+    raise errors.USAGE.error(
+        f"{move.name} was not switched, because backstay.toml changed during the copy",
+        where=str(move.file),
+        why=conflict,
+        next_step="check the file, and run the command again if you still want to move the repository",
+    )
+
+
+def timer_credentials(move: Move, access: Access) -> list[TimerCredentials]:
+    """Return the credentials in `access` that the timers need. Raises `STORAGE_DENIED` if saving them would break a storage."""
     credentials = [
         TimerCredentials(
             move.file,
@@ -72,23 +114,27 @@ def switch_to_copy(move: Move, access: Access, reporter: Reporter) -> tuple[str,
     ]
     for conflict in filter(None, (one.conflict() for one in credentials)):
         raise conflict
-    # The file comes first: a repository's own credentials follow its name, and the old location would refuse them.
-    rewrite(LocalDisk(), move.file, move.text.encode())
-    for one in credentials:
-        one.save(reporter)
-    for cluster in move.configuration.clusters_of(move.name):  # the archive needs a backup of this host in the copy
-        RunJournal(access.state_directory, cluster.name, LocalDisk()).request()
-    return tuple(dict.fromkeys(name for one in credentials for name in one.unsaved))
+    return credentials
 
 
-def remove_former_slots(source: Repository, copy: Repository) -> int:
-    """Delete the slots of former recipients that only `copy` still has. Returns how many of them had to stay.
+def write_location(move: Move) -> None:
+    """Change the location in the current backstay.toml. Raises the errors of `revalidate` and of writing."""
+    with locked_directory(move.file.parent):  # a switch of another cluster's repository holds other run locks
+        rewrite(LocalDisk(), move.file, revalidate(move).text.encode())
 
-    `backstay copy` deletes nothing, so a key that was replaced after an earlier copy would open the backups again.
-    """
-    in_source = set(slot_names(source))
-    stale = tuple(name for name in plan_rewrap(copy, copy.trust.recipients).stale if name not in in_source)
-    return len(rewrap(copy, RewrapPlan(0, (), stale)).kept)
+
+def _repository_at(configuration: Configuration, move: Move) -> str:
+    """Return the name of another repository that receives backups at the new location, or an empty string."""
+    entries = (entry for cluster in configuration.clusters.values() for entry in cluster.repositories)
+    others = (entry for entry in entries if entry.name != move.name)
+    return next((entry.name for entry in others if _is_same_location(entry.location, move.location)), "")
+
+
+def _is_same_location(first: str, second: str) -> bool:
+    one, other = map(parse_location, (first, second))
+    if one.scheme == other.scheme == "file":
+        return os.path.realpath(one.path) == os.path.realpath(other.path)
+    return one == other
 
 
 def adopt_copy(location: str, access: Access) -> None:
@@ -104,4 +150,4 @@ def adopt_copy(location: str, access: Access) -> None:
         known.require_same_trust(copy)
         state = StateOfCopy(known, store.location)
         state.pin(copy.description.root)
-        state.see_copy(known, read_catalogue(copy).require_sound())
+        state.see_copy(known, read_catalogue(copy))

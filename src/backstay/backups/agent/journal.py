@@ -273,7 +273,11 @@ class RunJournal:
         with translated(self._directory):
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         with self.lock(waits=True):
-            rewrite(self._disk, self._paths.request, b"", mode=0o600)  # an earlier request may still be there
+            self.request_while_locked()
+
+    def request_while_locked(self) -> None:
+        """Make a `request` for a caller that already holds the lock."""
+        rewrite(self._disk, self._paths.request, b"", mode=0o600)  # an earlier request may still be there
 
     @property
     def is_requested(self) -> bool:

@@ -137,6 +137,7 @@ class RepositoryCopy:
     """Opens the repository with fewer requests than `opened`, to add a batch."""
     full_because: str = ""
     """Why the next backup must not use any file of an earlier one."""
+    location: str = ""
 
     @property
     def cluster(self) -> str:

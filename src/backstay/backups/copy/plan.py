@@ -8,7 +8,6 @@ one place. Called by `run`, and by `copy --dry-run`.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Set
 from dataclasses import dataclass
 
@@ -27,10 +26,8 @@ from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.retention import holds
 
-_STAYS = ("gc/", "pins/")
-"""The beginnings of the names of leases and pins, which are not copied."""
-
-_RUN = re.compile(object_names.RUN)
+_STAYS = ("gc/", "pins/", object_names.FORWARDING)
+"""The prefixes of leases, pins and the forwarding note, which describe one location and are not copied."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +48,8 @@ class CopyPlan:
     """The names of the archive's batches. A damaged batch must not keep the backups from being copied."""
     cut_short: tuple[str, ...] = ()
     """The batches that are damaged at the target."""
+    objects: tuple[Blob, ...] = ()
+    """All objects of the source that belong in the copy, in the order of copying."""
 
     @property
     def missing_bytes(self) -> int:
@@ -58,9 +57,10 @@ class CopyPlan:
         return sum(blob.size for blob in self.missing)
 
 
-def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -> CopyPlan:
-    """Compare `repository`, whose `catalogue` is sound, with `target`.
+def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore, *, repairs: bool = False) -> CopyPlan:
+    """Compare `repository` with `target`. If its `catalogue` is corrupt, the plan includes every run and manifest.
 
+    Sizes are not compared if the caller `repairs` the objects that differ.
     Raises `COPY_DIVERGED` if an object differs, and the stores' own errors.
     """
     here = {blob.name: blob for blob in repository.store.list() if not blob.name.startswith(_STAYS)}
@@ -76,11 +76,14 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -
         for name in filter(object_names.is_run, losses.files)
         if name not in here or repository.damage_reports.is_damaged(name, object_names.run_sha256(name))
     }
-    order = list(_order(here, catalogue, (needed | _runs_awaiting_sweep(catalogue, sizes) | batches) - lost))
+    runs = needed | _runs_awaiting_sweep(catalogue, sizes) | batches
+    if catalogue.damage:
+        runs |= set(filter(object_names.is_run, here))
+    order = list(_order(here, catalogue, runs - lost))
     resized = [name for name in order if name in there and there[name].size != here[name].size]
     changed = [name for name in resized if name not in batches and name not in losses.slots]
-    if changed:
-        raise _diverged(
+    if changed and not repairs:
+        raise diverged(
             target,
             f"`{changed[0]}` has {there[changed[0]].size} bytes at the target, {here[changed[0]].size} at the source",
         )
@@ -95,7 +98,16 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -
         len(new),
         frozenset(batches),
         tuple(name for name in resized if name in batches and there[name].size < here[name].size),
+        tuple(here[name] for name in order),
     )
+
+
+def repository_objects(store: BlobStore) -> dict[str, Blob]:
+    """List the objects that a copy may contain, by name."""
+    prefixes = (object_names.DESCRIPTION, *object_names.PREFIXES)
+    return {
+        blob.name: blob for blob in store.list() if blob.name.startswith(prefixes) and not blob.name.startswith(_STAYS)
+    }
 
 
 def _batches(
@@ -126,7 +138,7 @@ def _refuse_another(repository: Repository, target: BlobStore, there: Mapping[st
     public = [name for name in there if name == object_names.DESCRIPTION or object_names.trust_number(name) is not None]
     for name in public:
         if _content(target, name) != _content(repository.store, name):
-            raise _diverged(target, f"`{name}` has other content at the target")
+            raise diverged(target, f"`{name}` has other content at the target")
     if there and not public:
         raise errors.REPOSITORY_EXISTS.error(
             "the target already contains files that do not belong to a copy of this repository",
@@ -150,13 +162,19 @@ def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str
         if position is None or (position[0] in first and position[1] < first[position[0]]):
             continue
         if position not in known:
-            if name in here:
+            if name in here or (catalogue.damage and _is_followed(position, here)):
                 continue
-            raise _diverged(target, f"`{name}` exists only at the target: the source has no such manifest")
+            raise diverged(target, f"`{name}` exists only at the target: the source has no such manifest")
         # Each manifest holds the hash of its predecessor, so comparing the newest one of a lineage is enough.
         following = object_names.manifest(position[0], position[1] + 1)
         if following not in there and sha256_text(_content(target, name) or b"") != known[position]:
-            raise _diverged(target, f"`{name}` has other content at the target")
+            raise diverged(target, f"`{name}` has other content at the target")
+
+
+def _is_followed(position: tuple[str, int], here: Set[str]) -> bool:
+    """Check whether the source has a later manifest of the same lineage, which shows that it has lost this one."""
+    positions = filter(None, map(object_names.parse_manifest_name, here))
+    return any(lineage == position[0] and sequence > position[1] for lineage, sequence in positions)
 
 
 def chain(catalogue: Catalogue) -> Iterator[Manifest]:
@@ -175,7 +193,10 @@ def _order(here: Mapping[str, Blob], catalogue: Catalogue, needed: Set[str]) -> 
     yield from sorted(name for name in here if name in needed)
     # An interrupted copy must not have a backup without its hold.
     yield from sorted(name for name in here if name.startswith(holds.PREFIX))
-    yield from (manifest.where for manifest in chain(catalogue) if manifest.where in here)
+    if catalogue.damage:
+        yield from sorted(filter(object_names.parse_manifest_name, here))
+    else:
+        yield from (manifest.where for manifest in chain(catalogue) if manifest.where in here)
     others = (
         object_names.TRUST,
         object_names.CONFIRMATIONS,
@@ -194,21 +215,10 @@ def _content(store: BlobStore, name: str) -> bytes | None:
         return None
 
 
-def _diverged(target: BlobStore, why: str) -> errors.BackstayError:
+def diverged(target: BlobStore, why: str) -> errors.BackstayError:
+    """Return the error for a target that is not a copy of the source."""
     return errors.COPY_DIVERGED.error(
         "the repository at the target is not a copy of the source, so nothing was copied",
         where=target.location,
         why=why,
     )
-
-
-def wanted_sha256(name: str, slots: Mapping[str, str]) -> str:
-    """The SHA-256 that an object must have; empty for a signed document, whose readers check the signature."""
-    if _RUN.fullmatch(name):
-        return object_names.run_sha256(name)
-    return slots.get(name, "")
-
-
-def slot_hashes(catalogue: Catalogue) -> Mapping[str, str]:
-    """The SHA-256 of every slot that a manifest names."""
-    return {slot.name: slot.sha256 for manifest in chain(catalogue) for slot in manifest.slots}

@@ -11,9 +11,10 @@ import hashlib
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 
 from backstay import errors
-from backstay.backups.copy.plan import CopyPlan, chain, make_plan, slot_hashes, wanted_sha256
+from backstay.backups.copy.plan import CopyPlan, chain, make_plan
 from backstay.blobs.interface import Blob, BlobStore
 from backstay.crypto.object_encryption import damaged
 from backstay.repository import object_names
@@ -49,22 +50,21 @@ def copy_repository(
     """
     catalogue = read_catalogue(repository).require_sound()
     plan = make_plan(repository, catalogue, target)
-    slots = {**slot_hashes(catalogue), **written_off(repository).slots}
-    documents = _documents(catalogue)
+    hashes = known_hashes(repository, catalogue)
     begin()
     progress.begin("copying", plan.missing_bytes)
     copied, skipped = list[Blob](), list[str]()
     for blob in plan.missing:
-        wanted = wanted_sha256(blob.name, slots) or documents.get(blob.name, "")
+        content = partial(checked_content, repository.store, blob, hashes(blob.name), progress)
         try:
-            _copy(repository.store, target, blob.name, blob.size, wanted, progress)
+            store_object(target, blob, content)
         except errors.ObjectDamaged:
             if blob.name not in plan.batches:
                 raise
             skipped.append(blob.name)
         else:
             copied.append(blob)
-    opened, listed = _compared(repository, catalogue, target)
+    opened, listed = compared_target(repository, catalogue, target)
     return CopyReport(plan, len(copied), sum(blob.size for blob in copied), opened, listed, (*skipped, *plan.cut_short))
 
 
@@ -73,25 +73,36 @@ def _documents(catalogue: Catalogue) -> dict[str, str]:
     return {manifest.where: manifest.sha256 for manifest in chain(catalogue)}
 
 
-def _copy(source: BlobStore, target: BlobStore, name: str, size: int, sha256: str, progress: Progress) -> None:
-    def checked() -> Iterator[bytes]:
-        digest, seen = hashlib.sha256(), 0
-        try:
-            with closing(source.get(name)) as chunks:
-                for chunk in chunks:
-                    digest.update(chunk)
-                    seen += len(chunk)
-                    progress.advance(len(chunk))
-                    yield chunk
-        except errors.BlobNotFound as problem:
-            raise missing(name, source) from problem  # a sweep may have deleted it since it was listed
-        if seen != size or (sha256 and digest.hexdigest() != sha256):
-            # This error reaches `put`, which then stores nothing.
-            raise damaged(name, f"it has {seen} bytes and the SHA-256 {digest.hexdigest()}")
+def known_hashes(repository: Repository, catalogue: Catalogue) -> Callable[[str], str]:
+    """Return a function that gives the SHA-256 that an object must have, or an empty string if no signed document lists it."""
+    slots = {slot.name: slot.sha256 for manifest in chain(catalogue) for slot in manifest.slots}
+    hashes = slots | dict(written_off(repository).slots) | _documents(catalogue)
+    return lambda name: object_names.run_sha256(name) if object_names.is_run(name) else hashes.get(name, "")
 
+
+def checked_content(source: BlobStore, blob: Blob, sha256: str, progress: Progress) -> Iterator[bytes]:
+    """Yield the content of an object. Raises `OBJECT_DAMAGED` at the end if it is wrong, so that `put` does not store it."""
+    digest = hashlib.sha256()
+    size = 0
+    try:
+        with closing(source.get(blob.name)) as chunks:
+            for chunk in chunks:
+                digest.update(chunk)
+                size += len(chunk)
+                progress.advance(len(chunk))
+                yield chunk
+    except errors.BlobNotFound as problem:
+        raise missing(blob.name, source) from problem  # a sweep may have deleted it since it was listed
+    if size != blob.size or (sha256 and digest.hexdigest() != sha256):
+        raise damaged(blob.name, f"it has {size} bytes and the SHA-256 {digest.hexdigest()}")
+
+
+def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[bytes]]) -> None:
+    """Store an object unless it exists. Raises `COPY_DIVERGED`, `OBJECT_MISSING`, and the errors of `content`."""
+    name = blob.name
     if object_names.parse_manifest_name(name) is not None:
         # Another process may have stored this manifest meanwhile. Then both must be equal.
-        if not put_once(target, name, b"".join(checked())):
+        if not put_once(target, name, b"".join(content())):
             raise errors.COPY_DIVERGED.error(
                 "another program changed the target during the copy",
                 where=target.location,
@@ -99,8 +110,8 @@ def _copy(source: BlobStore, target: BlobStore, name: str, size: int, sha256: st
             )
         return
     with suppress(errors.BlobExists):
-        put_run(target, name, checked, size)
-    if target.stat(name).size != size:
+        put_run(target, name, content, blob.size)
+    if target.stat(name).size != blob.size:
         raise errors.OBJECT_MISSING.error(
             f"`{name}` is missing or incomplete at the target, although the storage confirmed the upload",
             where=target.location,
@@ -108,10 +119,12 @@ def _copy(source: BlobStore, target: BlobStore, name: str, size: int, sha256: st
         )
 
 
-def _compared(repository: Repository, catalogue: Catalogue, target: BlobStore) -> tuple[Repository, Catalogue]:
+def compared_target(repository: Repository, catalogue: Catalogue, target: BlobStore) -> tuple[Repository, Catalogue]:
     """Open the target, and check that it has all manifests of the source."""
     opened = open_repository(target, (), roots=repository.description.root)
-    copied = read_catalogue(opened).require_sound()
+    copied = read_catalogue(opened)
+    if not catalogue.damage:
+        copied.require_sound()
     if not _documents(catalogue).items() <= _documents(copied).items():
         raise errors.COPY_DIVERGED.error(
             "after the copy, the list of backups at the target differs from the source", where=target.location

@@ -7,7 +7,6 @@ deletion, so its other files stay for as long as the retention rules would have 
 from __future__ import annotations
 
 import logging
-from contextlib import suppress
 from datetime import datetime
 from functools import partial
 
@@ -20,11 +19,12 @@ from backstay.crypto.signatures import SigningKey
 from backstay.repository import object_names
 from backstay.repository.damage_reports import stored_sha256
 from backstay.repository.lineage.catalogue import head_number, read_catalogue
-from backstay.repository.lineage.commit import put_once, put_run
+from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.maintenance_changes import RECALL, Expiry, Fade, Recall
 from backstay.repository.lineage.manifest import Manifest, encode_manifest
 from backstay.repository.losses import ManifestRange
 from backstay.repository.notes.write_offs import put_write_off
+from backstay.repository.quarantine import copy_to_quarantine
 from backstay.repository.record.entries import WRITTEN_OFF
 from backstay.repository.record.events import record_deletions
 from backstay.repository.repository import Entropy, Repository, sha256_text
@@ -47,13 +47,13 @@ def replace_files(store: BlobStore, plan: RepairPlan, progress: Progress) -> Non
     for name, slot in plan.new_slots.items():
         _replace(store, name, slot, sha256_text(slot))
     for name in plan.quarantine:
-        _copy_to_quarantine(store, name)
+        copy_to_quarantine(store, name)
         store.delete(name)
 
 
 def _replace(store: BlobStore, name: str, content: Content, sha256: str | None) -> int:
     _log.info("replacing %s", name)
-    _copy_to_quarantine(store, name)
+    copy_to_quarantine(store, name)
     size = store.put(name, content, create_only=False)
     if stored_sha256(store, name) != sha256:
         raise errors.OBJECT_DAMAGED.error(
@@ -62,14 +62,6 @@ def _replace(store: BlobStore, name: str, content: Content, sha256: str | None) 
             next_step="check the disks and the log of the storage, then run the command again",
         )
     return size
-
-
-def _copy_to_quarantine(store: BlobStore, name: str) -> None:
-    sha256 = stored_sha256(store, name)
-    if sha256 is not None:
-        with suppress(errors.BlobExists):  # from an interrupted repair
-            target = f"{object_names.QUARANTINE}{name}.{sha256[:16]}"
-            put_run(store, target, partial(store.get, name), store.stat(name).size)
 
 
 def write_off_files(

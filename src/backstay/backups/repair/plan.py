@@ -30,7 +30,7 @@ from backstay.blobs.interface import BlobStore
 from backstay.blobs.wrappers.overlay import OverlayStore
 from backstay.crypto.object_encryption import EpochId, ObjectClass
 from backstay.repository import object_names
-from backstay.repository.archive.index import batches_in
+from backstay.repository.archive.index import batch_chains
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.damage_reports import stored_sha256
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
@@ -278,8 +278,8 @@ def _can_decrypt(repository: Repository, run: RunReference) -> bool:
 
 def _archive_losses(repository: Repository, catalogue: Catalogue, files: _Files) -> Losses:
     """The damaged batches, and the backups after which the archive has a gap."""
-    chains = _chains(repository.store, catalogue)
-    copied = [_chains(copy, catalogue) for copy in files.copies]
+    chains = batch_chains(repository.store, catalogue.named_runs)
+    copied = [batch_chains(copy, catalogue.named_runs) for copy in files.copies]
     lost: set[str] = set()
     gaps: set[str] = set()
     for point in (point.id for point in catalogue.points if point.id in chains):
@@ -293,12 +293,3 @@ def _archive_losses(repository: Repository, catalogue: Catalogue, files: _Files)
     timeline = Timeline(repository, catalogue.points)
     gaps.update(window.point.id for window in timeline.windows if window.problem and window.problem in timeline.damage)
     return Losses(files=frozenset(lost), archives=frozenset(gaps))
-
-
-def _chains(store: BlobStore, catalogue: Catalogue) -> dict[str, dict[str, int]]:
-    """For the id of each backup, the names and numbers of the batches after it."""
-    chains: dict[str, dict[str, int]] = {}
-    for blob in batches_in(store.list(object_names.RUNS), catalogue.named_runs):
-        if (batch := object_names.parse_batch(blob.name)) is not None:
-            chains.setdefault(f"{batch.lineage}-{batch.root}", {})[blob.name] = batch.number
-    return chains

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 
 import click
 
+from backstay import errors
 from backstay.backups.copy.plan import CopyPlan, make_plan
 from backstay.backups.copy.transfer import CopyReport, copy_repository
 from backstay.backups.create.host_state import StateOfCopy
@@ -19,17 +21,20 @@ from backstay.cli.options.shared import switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.next_steps import next_commands
 from backstay.cli.output.tables import pairs
+from backstay.config.model import Configuration
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, Command, suggest
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.trust.update import hosts_with_backups
+from backstay.repository.repository import Repository, open_repository
 from backstay.resolve.lost_repository import refuse_shared_id
-from backstay.resolve.repositories import Access, full_location, opened_destination
-from backstay.resolve.repository_move import Move, plan_move, remove_former_slots, switch_to_copy
+from backstay.resolve.repositories import Access, full_location, opened_destination, opened_repository, opened_store
+from backstay.resolve.repository_move import Move, plan_move
 from backstay.resolve.repository_names import Named, look_up
+from backstay.resolve.repository_switch import Switch, SwitchReport
 from backstay.resolve.storage_credentials import SOURCE, TARGET, access_to_side
+from backstay.text.plural import counted, enumerated
 from backstay.text.values import size_text
 
 
@@ -54,58 +59,75 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
     A repository in backstay.toml uses its saved credentials, and the other side those of the shell. You can also add _FOR_SOURCE
     or _FOR_TARGET to the name of a variable, as in AWS_ACCESS_KEY_ID_FOR_TARGET.
 
-    The exit status is 3 if a damaged file of the archive was left out, or if TARGET has `lock = true` and could not be locked.
+    With --switch, every file at TARGET is verified, and corrupt files are repaired from REPO. Backups continue during the copy
+    and are included. Commands that read the old location afterwards report the move.
+
+    The exit status is 3 if a corrupt file of the archive was skipped, or if TARGET has `lock = true` and could not be locked. With
+    --switch, it is also 3 if a file is corrupt or missing at both locations.
     """
     found = look_up(target, call.access.config, call.access.environment, Path())
     location = found.entry.location if found is not None else target
     move = plan_move(call.access.named, location) if switch else None
     target_access = access_to_side(call.access, TARGET, location, call.location)
     call.access = access_to_side(call.access, SOURCE, call.location, location)
-    locked_as = call.access.named if switch else found
     with (
         call.progress() as progress,
-        call.opened() as opened,
+        opened_repository(
+            call.location,
+            call.access,
+            call.reporting,
+            read_only=call.dry_run,
+            reports_forwarding=call.dry_run or not switch,
+        ) as source,
         opened_destination(location, target_access) as destination,
     ):
-        _check_first_copy(call, location, destination)
+        _check_first_copy(call, source, location, destination)
         if call.dry_run:
-            plan = make_plan(opened, read_catalogue(opened).require_sound(), destination)
+            catalogue = read_catalogue(source)
+            plan = make_plan(source, catalogue if switch else catalogue.require_sound(), destination, repairs=switch)
             progress.finish()
             rows = [("Would switch", f"{move.name} in {move.file}")] if move is not None else []
             call.show(_plain(plan, changed=False), lambda: _text(plan, "Would copy", rows))
             return ExitStatus.OK
+        if move is not None:
+            job = Switch(move, source, destination, target_access, call.reporting, progress)
+            return _switch(call, move, job, source, target_access)
         # This host records the copy before it writes the first object, so that an unfinished copy does not look like a rollback.
-        state = StateOfCopy(call.state(opened).original, destination.location)
+        state = StateOfCopy(call.state(source).original, destination.location)
         report = copy_repository(
-            opened, destination, progress=progress, begin=lambda: state.pin(opened.description.root)
+            source, destination, progress=progress, begin=lambda: state.pin(source.description.root)
         )
-        state.see_copy(call.state(opened), report.catalogue)
-        kept_slots = remove_former_slots(opened, report.target) if switch else 0
-        unlocked = lock_copy(opened, report.target, call.now())
-        is_lock_required = locked_as is not None and locked_as.entry.lock
-        if locked_as is not None and is_lock_required:
-            unlocked = unlocked or _lock_by_policy(report, locked_as, call.now())
-    if move is None:
-        call.show(_plain(report.plan, changed=bool(report.plan.missing)), lambda: _text(report.plan, "Copied"))
-    else:
-        _switch(call, move, report, target_access)
-    _warn(call, report, unlocked, target)
-    if kept_slots:
-        call.reporting.warn("a removed key still opens earlier backups there, because the storage has kept its files")
-    if move is None and found is None:
+        state.see_copy(call.state(source), report.catalogue)
+        unlocked = _lock(source, report, found, call.now())
+    call.show(_plain(report.plan, changed=bool(report.plan.missing)), lambda: _text(report.plan, "Copied"))
+    lacks_locks = _warn_of_locks(call, unlocked, found)
+    _warn_of_damage(call, report, target)
+    if found is None:
         _offer_switch(call, report, target)
-    return (
-        ExitStatus.WARNINGS
-        if report.damaged_batches or kept_slots or (unlocked and is_lock_required)
-        else ExitStatus.OK
-    )
+    return ExitStatus.WARNINGS if report.damaged_batches or lacks_locks else ExitStatus.OK
 
 
-def _check_first_copy(call: RepositoryCall, location: str, destination: BlobStore) -> None:
-    """Raise `USAGE` if `destination` is empty, and a cluster backs up to both it and the source."""
+def _check_first_copy(call: RepositoryCall, source: Repository, location: str, destination: BlobStore) -> None:
+    """Raise `USAGE` if `destination` is empty, and a cluster backs up to both it and a repository with the ID of `source`."""
     configuration = call.access.find_configuration()
-    if configuration is not None and not any(destination.list(object_names.TRUST)):
-        refuse_shared_id(configuration, call.access.storage_name(call.location), call.access.storage_name(location))
+    target = call.access.storage_name(location)
+    if configuration is None or not target or any(destination.list(object_names.TRUST)):
+        return
+    # The source may be a replica or the former location of a configured repository.
+    for name in (
+        call.access.storage_name(call.location),
+        *_names_with_id(source.id, configuration, call.access, target),
+    ):
+        refuse_shared_id(configuration, name, target)
+
+
+def _names_with_id(repository_id: str, configuration: Configuration, access: Access, target: str) -> Iterator[str]:
+    """Yield the reachable repositories with this ID that share a cluster with `target`."""
+    entries = (entry for cluster in configuration.clusters_of(target) for entry in cluster.repositories)
+    for entry in entries:
+        with suppress(errors.BackstayError), opened_store(entry.location, access, read_only=True) as store:
+            if open_repository(store, ()).id == repository_id:
+                yield entry.name
 
 
 def _offer_switch(call: RepositoryCall, report: CopyReport, target: str) -> None:
@@ -115,37 +137,80 @@ def _offer_switch(call: RepositoryCall, report: CopyReport, target: str) -> None
         call.reporting.note(f"if the backups of {call.name} are to go there from now on, run `{command}`")
 
 
-def _switch(call: RepositoryCall, move: Move, report: CopyReport, access: Access) -> None:
-    unsaved = switch_to_copy(move, access, call.reporting)
-    hosts = hosts_with_backups(report.target, report.catalogue)
-    for other in report.target.trust.writers:
-        if other.revoked is None and other.label not in hosts and hosts:
+def _switch(call: RepositoryCall, move: Move, job: Switch, source: Repository, access: Access) -> int:
+    _lock(source, job.copy(), move.source, call.now())  # also before the switch, in case the command is killed
+    report = job.commit()
+    unlocked = _lock(source, report.copy, move.source, call.now())
+    plain = _plain(report.copy.plan, changed=True) | {
+        "switched": move.name,
+        "repaired": list(report.repaired),
+        "damaged": list(report.damage),
+        "other_hosts": list(report.other_hosts),
+    }
+    call.show(plain, lambda: _switch_text(move, report, access))
+    for host in report.other_hosts:
+        if host not in report.backup_hosts:
             call.reporting.warn(
-                f"{other.label} may use {move.name} too, as a maintainer: change its backstay.toml yourself"
+                f"{host} may use {move.name} too, as a maintenance host: change the location in its backstay.toml"
             )
+    if report.note_failure:
+        call.reporting.warn(
+            f"the old location has no forwarding note, so a recovery from there would not report the move: {report.note_failure}"
+        )
+    if report.kept_slots:
+        call.reporting.warn("a removed key still opens earlier backups there, because the storage has kept its files")
+    if report.damage:
+        verify = suggest(OWN, "backstay verify {} --all", move.name)
+        call.reporting.warn(
+            f"files are corrupt or missing at both locations ({len(report.damage)} in all, such as `{report.damage[0]}`); keep "
+            f"the old location, and run `{verify}` to see which backups are affected"
+        )
+    lacks_locks = _warn_of_locks(call, unlocked, move.source)
+    return ExitStatus.WARNINGS if report.damage or report.kept_slots or lacks_locks else ExitStatus.OK
+
+
+def _switch_text(move: Move, report: SwitchReport, access: Access) -> str:
+    rows = [("Repaired", f"{counted(len(report.repaired), 'corrupt object')} at the target")] if report.repaired else []
+    lagging = [host for host in report.backup_hosts if host in report.other_hosts]
+    if move.is_done:
+        rows.append(("Switched", f"{move.file} already has this location for {move.name}"))
+    else:
+        rows.append(("Switched", f"{move.name} in {move.file}. Nothing deletes the backups at the old location"))
+    if lagging:
+        rows.append(("Not switched", f"{enumerated(lagging)}, until you run the command below"))
     following: list[Command] = []
-    for cluster in move.configuration.clusters_of(move.name):
-        if len(hosts) > 1:
+    for cluster in move.clusters:
+        if lagging:
             deploy = "backstay deploy systemd {} --hosts {} --start"
-            following.append(suggest(OWN, deploy, cluster.name, ",".join(hosts), note="all hosts switch too"))
+            following.append(suggest(OWN, deploy, cluster, ",".join(report.backup_hosts), note="all hosts switch too"))
         else:
-            following += next_commands(move.file, cluster.name, unsaved)
-    rows = [
-        ("Switched", f"{move.name} in {move.file}. The old location gets no more backups, and nothing deletes them")
-    ]
+            following += next_commands(move.file, cluster, report.unsaved)
     parts = [
-        _text(report.plan, "Copied", rows),
+        _text(report.copy.plan, "Copied", rows),
         f"Add this line to the recovery kit:\n  {recovery_line(full_location(move.location, access))}",
         "\n  ".join(["Next:", *following]),
     ]
-    call.show({**_plain(report.plan, changed=True), "switched": move.name}, lambda: "\n\n".join(parts))
+    return "\n\n".join(parts)
 
 
-def _warn(call: RepositoryCall, report: CopyReport, unlocked: Sequence[Finding], target: str) -> None:
+def _lock(source: Repository, report: CopyReport, entry: Named | None, now: datetime) -> tuple[Finding, ...]:
+    """Lock the backups in the copy as in `source`, and as its `entry` in backstay.toml requires. Returns the failures."""
+    unlocked = lock_copy(source, report.target, now)
+    if entry is not None and entry.entry.lock:
+        return tuple(unlocked or _lock_by_policy(report, entry, now))
+    return tuple(unlocked)
+
+
+def _warn_of_locks(call: RepositoryCall, unlocked: Sequence[Finding], entry: Named | None) -> bool:
+    """Warn about locks that could not be set, and return whether `entry` requires them."""
     for finding in unlocked:
         call.reporting.warn(
             f"the backups in the copy are not locked against deletion: {finding.evidence}", code=finding.code
         )
+    return bool(unlocked) and entry is not None and entry.entry.lock
+
+
+def _warn_of_damage(call: RepositoryCall, report: CopyReport, target: str) -> None:
     if absent := report.plan.absent:
         call.reporting.warn(
             f"the source repository lacks files that its backups need (number of missing files: {len(absent)}), so the "

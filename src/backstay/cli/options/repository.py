@@ -14,8 +14,8 @@ from __future__ import annotations
 
 import functools
 import sys
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -75,6 +75,8 @@ class RepositoryCall(Call):
 
         Set `writes` for a command without --dry-run that stores its result in the repository.
         """
+        if self.is_change and not accepts_remains:
+            return self._opened_for_change()
         return opened_repository(
             self.location,
             self.access,
@@ -82,6 +84,16 @@ class RepositoryCall(Call):
             read_only=not (self.is_change or writes),
             accepts_remains=accepts_remains,
         )
+
+    @contextmanager
+    def _opened_for_change(self) -> Iterator[Repository]:
+        from backstay.resolve.change_lock import opened_for_change
+
+        with opened_for_change(self.location, self.access, self.reporting) as (repository, access):
+            if access is not self.access and access.named is not None:
+                self.access = access
+                self.location = access.named.entry.location
+            yield repository
 
     def turn_to_best_copy(self, at: str, cluster: str) -> CopyChoice | None:
         """If the user has named no repository, make this a call about the copy with the best state for `at`."""

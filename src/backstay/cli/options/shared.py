@@ -33,6 +33,7 @@ from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import FLAGS, CommandBody, Family, attach, given_flags
 from backstay.cli.output.reporter import LogFormat, ProgressMode, Reporting
 from backstay.durable import unsupported_operations
+from backstay.resolve import forwarding
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds, password_required, resolve
 from backstay.runtime import file_status
 
@@ -132,7 +133,13 @@ def given_reporting() -> Reporting:
         verbose="verbosity" in flags,
     )
     unsupported_operations.report_to(reporting.warn)
+    forwarding.report_to(functools.partial(_warn_of_move, reporting, invocation.current()))
     return reporting
+
+
+def _warn_of_move(reporting: Reporting, current: invocation.Invocation, warning: str) -> None:
+    reporting.warn(warning)
+    current.note_omission()
 
 
 def dry_run_option(function: CommandBody) -> CommandBody:

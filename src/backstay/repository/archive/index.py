@@ -16,7 +16,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.blobs.interface import Blob
+from backstay.blobs.interface import Blob, BlobStore
 from backstay.blobs.wrappers.prefetch import ahead
 from backstay.crypto.object_encryption import TRAILER_SIZE, ObjectClass, decode_trailer
 from backstay.repository import object_names
@@ -207,3 +207,12 @@ class BatchIndex:
 
 def _day(time: datetime) -> str:
     return f"{time.astimezone(UTC):%Y/%m/%d}"
+
+
+def batch_chains(store: BlobStore, named_runs: frozenset[str]) -> dict[str, dict[str, int]]:
+    """Return the names and numbers of the batches after each backup, by the ID of the backup."""
+    chains: dict[str, dict[str, int]] = {}
+    for blob in batches_in(store.list(object_names.RUNS), named_runs):
+        if (batch := object_names.parse_batch(blob.name)) is not None:
+            chains.setdefault(f"{batch.lineage}-{batch.root}", {})[blob.name] = batch.number
+    return chains

@@ -1,0 +1,71 @@
+"""The forwarding note, which `copy --switch` leaves at the old location of a repository.
+
+    moved/<repository>
+
+Readers report the note but never follow it, because a stolen host key could otherwise redirect a recovery. The note describes one
+location, so it is never copied. Its name contains the repository ID so that it does not apply to a new repository there.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.blobs.interface import read_all
+from backstay.crypto.signatures import LARGEST_DOCUMENT, SigningKey, read_document, sign_document
+from backstay.repository import object_names
+from backstay.repository.document_fields import open_document, time_text
+from backstay.repository.notes.note import INVALID, writer
+from backstay.repository.repository import Repository
+
+_KIND = "forwarding"
+
+
+class ForwardingNote(NamedTuple):
+    """`host` moved the repository to `location` at `time`. The fields are empty if the note cannot be verified."""
+
+    location: str = ""
+    host: str = ""
+    time: datetime | None = None
+
+
+def read_forwarding(repository: Repository) -> ForwardingNote | None:
+    """Return the forwarding note, or None if there is none. Raises the errors of the storage."""
+    name = _name(repository)
+    try:
+        data = read_all(repository.store, name, limit_bytes=LARGEST_DOCUMENT)
+        return _decode(repository, name, data) if data else None
+    except errors.BlobNotFound:
+        return None
+    except (errors.BlobTooLarge, errors.RepositoryNewer, *INVALID):
+        return ForwardingNote()
+
+
+def put_forwarding(repository: Repository, location: str, key: SigningKey, now: datetime) -> None:
+    """Store a note that points to `location`, replacing any earlier note. Raises the errors of the storage."""
+    document = repository.head_of(_KIND) | {"time": time_text(now), "location": location}
+    repository.store.put(_name(repository), sign_document(document, key), create_only=False)
+
+
+def remove_forwarding(repository: Repository) -> None:
+    """Remove the note, or empty it if the credentials cannot delete objects. Raises the errors of the storage."""
+    if read_forwarding(repository) is None:
+        return
+    try:
+        repository.store.delete(_name(repository))
+    except errors.StorageDenied:
+        repository.store.put(_name(repository), b"", create_only=False)
+
+
+def _name(repository: Repository) -> str:
+    return object_names.FORWARDING + repository.id
+
+
+def _decode(repository: Repository, name: str, data: bytes) -> ForwardingNote:
+    document = read_document(data, name)
+    host = writer(repository, document.key)
+    if host is None:
+        return ForwardingNote()
+    fields = open_document(document.fields, _KIND, name, repository.id)
+    return ForwardingNote(location=fields.text("location"), host=host, time=fields.time("time"))

@@ -1,0 +1,95 @@
+"""Prevents `copy --switch` from losing a change that another command makes at the same time, such as a hold or a key replacement.
+
+Commands that change a repository share a lock on this host's state directory for that repository. The switch holds the lock
+exclusively while it copies the last changes and edits backstay.toml. A command on another host cannot be locked out, so it
+checks for the forwarding note after its change instead. Scheduled runs use the run lock.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.resolve.forwarding import report_forwarding
+from backstay.resolve.repositories import Access, opened_repository, state_of
+from backstay.resolve.repository_names import Named
+from backstay.telemetry import Reporter
+
+if TYPE_CHECKING:
+    from backstay.blobs.wrappers.retry import RetryPolicy
+    from backstay.repository.repository import Repository
+
+
+@contextmanager
+def opened_for_change(
+    location: str, access: Access, reporter: Reporter, retry_policy: RetryPolicy | None = None
+) -> Iterator[tuple[Repository, Access]]:
+    """Open a repository for a change, and yield it with its access.
+
+    If backstay.toml has specified another location since the command read the file, that location is opened instead.
+    """
+    while True:
+        with (
+            opened_repository(location, access, reporter, retry_policy, reports_forwarding=False) as repository,
+            _change_lock(repository, access, fcntl.LOCK_SH, lambda: reporter.note("waiting for `copy --switch`")),
+        ):
+            moved = _moved(access.named, location)
+            if moved is None:
+                report_forwarding(repository)
+                yield repository, access
+                with suppress(errors.BackstayError):  # the change itself has succeeded
+                    report_forwarding(repository)
+                return
+        location = moved.entry.location
+        access = replace(access.of(moved.configuration), named=moved)
+
+
+def blocking_changes(repository: Repository, access: Access, reporter: Reporter) -> AbstractContextManager[None]:
+    """Wait for the commands on this host that are changing `repository`, and make later commands wait until the block ends."""
+    waiting = "waiting for another command on this host that is changing the repository"
+    return _change_lock(repository, access, fcntl.LOCK_EX, lambda: reporter.note(waiting))
+
+
+def _change_lock(
+    repository: Repository, access: Access, mode: int, on_wait: Callable[[], None]
+) -> AbstractContextManager[None]:
+    return locked_directory(state_of(access, repository).original.directory, mode, on_wait)
+
+
+@contextmanager
+def locked_directory(
+    directory: Path, mode: int = fcntl.LOCK_EX, on_wait: Callable[[], None] = lambda: None
+) -> Iterator[None]:
+    """Hold a lock on `directory`. The block runs without it if the directory is missing or its file system has no locks."""
+    with ExitStack() as stack:
+        with suppress(OSError):
+            descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+            stack.callback(os.close, descriptor)
+            try:
+                fcntl.flock(descriptor, mode | fcntl.LOCK_NB)
+            except BlockingIOError:
+                on_wait()
+                fcntl.flock(descriptor, mode)
+        yield
+
+
+def _moved(named: Named | None, location: str) -> Named | None:
+    """Return the current entry of a repository in backstay.toml if it no longer specifies `location`."""
+    if named is None or named.entry.location != location:
+        return None
+    from backstay.config.parser import load
+
+    try:
+        configuration = load(named.file)
+    except errors.BackstayError:  # a switch cannot commit while the file is invalid
+        return None
+    entry = configuration.repositories.get(named.entry.name)
+    if entry is None or entry.location == location:
+        return None
+    return Named(entry, configuration, named.file)

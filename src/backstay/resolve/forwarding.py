@@ -1,0 +1,51 @@
+"""Reports the forwarding note of a repository that `copy --switch` has moved.
+
+Many callers open a repository silently, or in a worker thread, so the report goes to one function for the whole process. The
+command line sets that function with `report_to`. The library and the console use `Repository.forwarding` instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from backstay.repository.repository import Repository
+
+_reporters: list[Callable[[str], None]] = []
+_reported: set[str] = set()
+
+
+def report_to(reporter: Callable[[str], None]) -> None:
+    """Send the warnings of this process to `reporter` from now on."""
+    _reporters[:] = [reporter]
+    _reported.clear()
+
+
+def report_forwarding(repository: Repository) -> None:
+    """Set `repository.forwarding`, and report each note once. Raises the errors of the storage."""
+    repository.forwarding = _warning(repository)
+    if not repository.forwarding or repository.forwarding in _reported:
+        return
+    _reported.add(repository.forwarding)
+    for report in _reporters:
+        report(repository.forwarding)
+
+
+def _warning(repository: Repository) -> str:
+    from backstay.repository.notes.forwarding import read_forwarding
+    from backstay.text.escapes import escaped
+
+    note = read_forwarding(repository)
+    location = repository.store.location
+    if note is None or note.location == location:  # another program may have copied the note to the new location
+        return ""
+    if note.time is None:
+        return (
+            f"`{location}` may not contain the newest backups, because it has a note that the repository was moved; the new "
+            "location is not shown, because the note is corrupt or was not signed by a trusted host"
+        )
+    return escaped(
+        f"`{location}` may not contain the newest backups, because {note.host} moved the repository to `{note.location}` on "
+        f"{note.time:%Y-%m-%d %H:%M} UTC; check that this location belongs to you, and then use it instead"
+    )
