@@ -366,7 +366,7 @@ def test_recipients_are_listed_tested_added_and_removed(cli: RepositoryCli) -> N
     assert [(each["label"], each["opened"], each["epochs"]) for each in proven["recipients"]] == [("audit", 1, 1)]
     remove = ("recipient", "remove", cli.place, "operator", "--root-key", cli.kit)
     assert cli.run(*remove[:-1], cli.key) == 7
-    assert cli.json(*remove, "--remove-slots")["slots_removed"] == 1
+    assert cli.json(*remove)["slots_removed"] == 1
     assert cli.run("recipient", "test", cli.place, "-i", cli.key) == 7
     assert cli.run("recipient", "remove", cli.place, "recovery", "--root-key", cli.kit) == 2
     assert cli.run("verify", cli.place, "--level", "rebuilt", "-i", cli.kit) == 0

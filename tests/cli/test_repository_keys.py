@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import socket
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
+from backstay.blobs.local import LocalStore
 from backstay.crypto.key_slots import identity_of
 from tests.support.backups.sample_repository import Cluster, small_history
 from tests.support.commands.repository_cli import RepositoryCli, forget_daily_keys
@@ -97,12 +99,48 @@ def test_a_rewrap_follows_the_recipients(cli: RepositoryCli) -> None:
     forget_daily_keys(cli.state)
     assert cli.run("recipient", "rewrap", cli.place) == 7
     assert cli.json("recipient", "rewrap", cli.place, "-i", cli.key)["added"] == 1
-    cli.json("recipient", "remove", cli.place, "operator", "--root-key", cli.kit)
+    remove_but_keep_slots(cli, "operator")
     kept = cli.json("recipient", "rewrap", cli.place, "-i", cli.directory / "audit.key", "--keep-old")
     assert (kept["stale"], kept["removed"]) == ([], 0)
     assert cli.json("recipient", "rewrap", cli.place, "-i", cli.directory / "audit.key")["removed"] == 1
     assert cli.run("verify", cli.place, "-i", cli.key) == 3
     assert cli.run("verify", cli.place, "--level", "rebuilt", "-i", cli.directory / "audit.key") == 0
+
+
+def remove_but_keep_slots(cli: RepositoryCli, label: str) -> None:
+    """Remove a recipient as release 0.10.0 did if a repository was named."""
+    slots = {file: file.read_bytes() for file in Path(cli.place).glob("keys/*/*")}
+    cli.json("recipient", "remove", cli.place, label, "--root-key", cli.kit)
+    for file, content in slots.items():
+        if not file.exists():
+            file.write_bytes(content)
+
+
+@pytest.mark.parametrize("was_removed_by_earlier_release", [False, True])
+def test_a_recipient_that_is_removed_from_a_named_repository_loses_the_older_backups(
+    cli: RepositoryCli, was_removed_by_earlier_release: bool
+) -> None:
+    add = ("recipient", "add", cli.place, "audit", AUDIT.public, "--root-key", cli.kit)
+    verify = ("verify", cli.place, "--level", "rebuilt", "-i", cli.directory / "audit.key")
+    cli.json(*add)
+    cli.back_up(small_history())
+    assert cli.run(*verify) == 0
+    if was_removed_by_earlier_release:
+        remove_but_keep_slots(cli, "audit")
+    assert cli.json("recipient", "remove", cli.place, "audit", "--root-key", cli.kit)["slots_removed"] == 1
+    assert cli.run("restore", cli.place, "--to", cli.directory / "a.db", "-i", cli.directory / "audit.key") == 7
+    assert cli.run(*add, "--only-new") == 2
+    cli.json(*add)
+    assert cli.run(*verify) == 0, cli.out
+
+
+def test_a_removal_that_leaves_a_locked_key_file_exits_with_status_3(cli: RepositoryCli) -> None:
+    cli.json("recipient", "add", cli.place, "audit", AUDIT.public, "--root-key", cli.kit)
+    cli.back_up(small_history())
+    store = LocalStore(Path(cli.place))
+    for slot in store.list("keys/"):
+        store.lock(slot.name, datetime.now(UTC) + timedelta(hours=1))
+    assert cli.run("recipient", "remove", cli.place, "audit", "--root-key", cli.kit, "--remove-slots") == 3
 
 
 def test_a_rotation_begins_an_epoch_and_a_signing_key(cli: RepositoryCli) -> None:

@@ -67,7 +67,7 @@ def rotate_backup_keys(life: Installation) -> None:
     for repository, kit in user.kits().items():
         root_key = f"--root-key {kit}"
         user.type(f"sudo backstay recipient add {repository} successor {recipient} {root_key} --identity {KEY}")
-        user.type(f"sudo backstay recipient remove {repository} operator {root_key} --remove-slots")
+        user.type(f"sudo backstay recipient remove {repository} operator {root_key}")
         user.type(f"sudo backstay recipient rotate {repository} {root_key} --writer-key", machine)
     user.type(f"mv {new} {KEY}")
 

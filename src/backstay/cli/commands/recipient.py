@@ -18,6 +18,7 @@ from backstay import errors
 from backstay.backups.all_copies.repository_place import RepositoryPlace
 from backstay.backups.create.init import is_of_kit, new_recipient, require_answer
 from backstay.backups.create.signing_keys import plan_rotation, put_key
+from backstay.cli.grammar import SwitchOption
 from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, kits_option, repository_command
 from backstay.cli.options.shared import switch_option
@@ -31,7 +32,7 @@ from backstay.repository import object_names
 from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
 from backstay.repository.repository import Repository, require_recipients
 from backstay.repository.trust.documents import TrustedRecipient
-from backstay.repository.trust.rewrap import Rewrapped, RewrapPlan, plan_rewrap, rewrap, slot_names
+from backstay.repository.trust.rewrap import Rewrapped, RewrapPlan, note_slot_hashes, plan_rewrap, rewrap, slot_names
 from backstay.repository.trust.update import put_trust
 from backstay.resolve.key_replacement import settings_with
 from backstay.resolve.kits import KitFile
@@ -162,6 +163,17 @@ def _add(
                 "list the recipients with `backstay recipient list REPO`; for a new key, choose another name"
             ),
         )
+    # The manifests of earlier backups list the slots that a returning recipient had before its removal.
+    is_returning = not is_repeated and any(
+        one.id == recipient.id for trust in opened.trust_history for one in trust.recipients
+    )
+    if is_returning and only_new:
+        raise errors.USAGE.error(
+            "--only-new cannot be used for a key that was removed from this repository earlier",
+            where=opened.store.location,
+            why="older backups would be reported as corrupt, because they list key files for it that no longer exist",
+            next_step="add a new key instead, or omit --only-new",
+        )
     plan = plan_rewrap(opened, () if only_new else (recipient,), remove_stale=False)
     count = len(plan.missing)
     failed = 0
@@ -175,6 +187,8 @@ def _add(
         failed = len(done.failures)
         if done.failures and not count:
             raise done.failures[0][1]
+        if is_returning:
+            note_slot_hashes(opened, recipient, kit.keys.root, call.now())
         if not is_repeated:
             put_trust(opened, kit.keys.root, now=call.now(), recipients=(*opened.trust.recipients, recipient))
     word = "Would add" if call.dry_run else "Added"
@@ -192,32 +206,28 @@ def _add(
 @repository_command(
     examples="""
     backstay recipient remove audit --root-key recovery.txt
-    backstay recipient remove /mnt/backups audit --root-key recovery.txt --remove-slots
+    backstay recipient remove /mnt/backups audit --root-key recovery.txt
     """,
     changes=True,
 )
 @kits_option
-@switch_option(
-    "--remove-slots",
-    "remove_slots_too",
-    help="With REPO: also end the recipient's access to older backups. Without REPO, the command always does that.",
-)
+@click.option("--remove-slots", cls=SwitchOption, hidden=True, expose_value=False)  # accepted, but has no effect
 @copies_argument(most_following=1)
 @click.argument("label")
-def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...], remove_slots_too: bool) -> int:
-    """Take the access of a recipient away, by its label or id: in every copy, and for old and new backups. What it has already
-    copied stays readable. With REPO, it loses only the new backups of that repository, unless you add --remove-slots.
+def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...]) -> int:
+    """Remove a recipient, by its label or ID, from every repository or only from REPO. It loses access to both old and new
+    backups, but can still read anything that it has already copied.
 
     Two recipients must remain, one of them offline. For operator.key and the recovery kit, use `recipient replace`. The exit status
-    is 3 if a copy was left out, or if the recipient keeps some access although no REPO was named.
+    is 3 if a repository was skipped, or if the recipient keeps some access.
     """
     copies = call.all_copies()
     removed: list[TrustedRecipient] = []
 
     def work(place: RepositoryPlace, kit: KitFile) -> Outcome | None:
-        if not (gone := _named(place.repository, label, or_removed=not call.location)):
+        if not (gone := _named(place.repository, label)):
             return None
-        outcome = _remove(call, place.repository, kit, gone, with_slots=remove_slots_too or not call.location)
+        outcome = _remove(call, place.repository, kit, gone)
         removed.extend(gone)
         return outcome
 
@@ -230,23 +240,20 @@ def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...], remo
     for setting in settings_with([recipient.public for recipient in removed], call.access.find_configuration()):
         call.reporting.warn(f"{label} still opens new files, because backstay.toml names its key in {setting}")
         status = status if call.location else ExitStatus.WARNINGS
-    if call.location and not remove_slots_too:
-        call.reporting.note(f"{label} still opens the older backups; `backstay recipient rewrap` ends that")
     call.reporting.note("backups that its owner has copied stay readable, as do a bucket's deleted versions of them")
     call.note_other_copies()
     return status
 
 
-def _named(repository: Repository, label: str, *, or_removed: bool) -> list[TrustedRecipient]:
-    """The recipient with this label or id, if any. With `or_removed`, also earlier ones, whose slots may still exist."""
+def _named(repository: Repository, label: str) -> list[TrustedRecipient]:
+    """Return the recipients with this label or ID, including removed ones, whose slots may still exist."""
     present = repository.trust.recipients
     found = [recipient for recipient in present if label in (recipient.label, recipient.id)]
     if len(found) > 1:
         raise _not_one_recipient(len(found), label, repository.store.location)
     staying = {recipient.id for recipient in present}
-    if or_removed:
-        for trust in repository.trust_history:
-            found += (one for one in trust.recipients if label in (one.label, one.id) and one.id not in staying)
+    for trust in repository.trust_history:
+        found += (one for one in trust.recipients if label in (one.label, one.id) and one.id not in staying)
     return list(dict.fromkeys(found))
 
 
@@ -258,9 +265,7 @@ def _not_one_recipient(count: int, label: str, where: str) -> errors.BackstayErr
     )
 
 
-def _remove(
-    call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequence[TrustedRecipient], *, with_slots: bool
-) -> Outcome:
+def _remove(call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequence[TrustedRecipient]) -> Outcome:
     rest = tuple(recipient for recipient in opened.trust.recipients if recipient not in gone)
     try:
         if opened.is_sealed:
@@ -270,7 +275,7 @@ def _remove(
         problem.next_step = f"put a new key in its place with `{command}`"
         raise
     ids = {recipient.id for recipient in gone}
-    own = [name for name in slot_names(opened) if with_slots and object_names.slot_recipient(name) in ids]
+    own = [name for name in slot_names(opened) if object_names.slot_recipient(name) in ids]
     removed = len(own)
     kept = 0
     if not call.dry_run:
@@ -284,7 +289,7 @@ def _remove(
     return Outcome(
         {**_recipient_plain(gone[0]), "slots_removed": removed, "slots_kept": kept, "changed": not call.dry_run},
         f"{word} {gone[0].label} ({gone[0].id}); {removed} key files deleted{stay}",
-        ExitStatus.WARNINGS if kept and not call.location else ExitStatus.OK,
+        ExitStatus.WARNINGS if kept else ExitStatus.OK,
     )
 
 

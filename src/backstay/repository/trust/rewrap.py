@@ -10,16 +10,21 @@ open earlier copies of the repository. They cannot open backups of the next epoc
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from datetime import datetime
 
 from backstay import errors
 from backstay.blobs.interface import Answer
 from backstay.crypto.object_encryption import EpochId
+from backstay.crypto.signatures import SigningKey
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.commit import put_once
-from backstay.repository.repository import Repository
+from backstay.repository.losses import Losses
+from backstay.repository.notes.write_offs import put_write_off
+from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress, SilentProgress
@@ -119,6 +124,13 @@ def rewrap(repository: Repository, plan: RewrapPlan, progress: Progress | None =
             failures.append((slot, problem))
     removed, kept = _remove(repository, plan.stale)
     return Rewrapped(added, removed, tuple(kept), tuple(failures))
+
+
+def note_slot_hashes(repository: Repository, recipient: TrustedRecipient, root: SigningKey, now: datetime) -> None:
+    """Sign the hashes of a recipient's current slots, which then take precedence over the hashes in the manifests."""
+    names = (name for name in slot_names(repository) if object_names.slot_recipient(name) == recipient.id)
+    hashes = {name: sha256_text(repository.fetch(name)) for name in names}
+    put_write_off(repository, Losses(slots=hashes), root, now=now, entropy=os.urandom)
 
 
 def _lock_like_others(repository: Repository, slot: MissingSlot) -> None:
