@@ -30,10 +30,12 @@ from backstay.cli.diagnostic_log import printed_log
 from backstay.cli.exit_codes import ExitStatuses, Failure
 from backstay.cli.grammar import TypedOption, options_by_name, read_words
 from backstay.cli.options.shared import UnsupportedOutputFormat, shared_parameters
+from backstay.cli.output.terminal import escape, escape_message
 from backstay.durable.hints import step_for
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, suggest
 from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
+from backstay.text.escapes import escaped
 
 
 class EtcdctlFailure(click.ClickException):
@@ -149,25 +151,29 @@ def render(
     `is_brief` is for a person at a terminal, who needs no code for a typing mistake, and no error for their own Ctrl-C.
     """
     if isinstance(failure, EtcdctlFailure) and not as_json:
-        return f"Error: {failure.message}"
+        return f"Error: {escape_message(failure.message)}"
     error = describe(failure)
     trace = "".join(traceback.format_exception(failure)) if error.kind is errors.UNEXPECTED else ""
     if as_json:
         return _json(error, status, trace, log)
     if is_brief and error.kind is errors.INTERRUPTED and not error.why and error.next_step == error.kind.next_step:
         return f"{error.what[:1].upper()}{error.what[1:]}."
-    lines = [f"Error: {error.what}"]
+    lines = [f"Error: {_indented(error.what)}"]
     where = "" if is_brief and isinstance(failure, click.UsageError) else error.where
-    for label, text in (("where", where), ("why", error.why), ("next", error.next_step)):
+    for label, text in (("where", escaped(where)), ("why", error.why), ("next", error.next_step)):
         if text:
-            lines += [f"  {label}: " + text.replace("\n", "\n    ")]
+            lines += [f"  {label}: {_indented(text)}"]
     if log is not None:
         lines.append(f"  log: {log}")
     if not (is_brief and error.kind is errors.USAGE):
         lines.append(f"  code: {error.kind.code} ({suggest(OWN, 'backstay explain {}', error.kind.code)})")
     if with_details:
-        lines += [text.rstrip("\n") for text in (error.details, trace) if text]
+        lines += [escape_message(text.rstrip("\n")) for text in (error.details, trace) if text]
     return "\n".join(lines)
+
+
+def _indented(text: str) -> str:
+    return escape_message(text).replace("\n", "\n    ")
 
 
 def _json(error: BackstayError, status: int, trace: str, log: PurePath | None) -> str:
@@ -187,7 +193,7 @@ def _json(error: BackstayError, status: int, trace: str, log: PurePath | None) -
         fields["log"] = str(log)
     if trace:
         fields["traceback"] = trace
-    return json.dumps(fields, ensure_ascii=False)
+    return escape(json.dumps(fields, ensure_ascii=False))
 
 
 def _usage(failure: click.ClickException) -> BackstayError:

@@ -19,6 +19,7 @@ from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import first_held_point, has_most_keys_back, open_breaks
 from backstay.repository.retention.holds import Hold
+from backstay.text.escapes import escaped
 
 FindDeletion = Callable[[str, str], MassDeletion | None]
 """What this host knows about the deletion after a backup. It gets the cluster, and the id of the backup."""
@@ -54,7 +55,7 @@ def _open_hold(repository: Repository, hold: Hold, name: str, find_deletion: Fin
     return OpenHold(
         backup=backup,
         source=f"{name}@{backup}",
-        evidence=f"the backup {backup} is held since {hold.time:%Y-%m-%d %H:%M} UTC: {hold.reason}",
+        evidence=f"the backup {backup} is held since {hold.time:%Y-%m-%d %H:%M} UTC: {escaped(hold.reason)}",
         is_suspicion=hold.is_suspicion,
         has_most_keys_back=has_most_keys_back(repository, hold),
         removal=f"run `{remove}`",

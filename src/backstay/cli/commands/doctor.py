@@ -22,6 +22,7 @@ from backstay.cli.output import diagnosis as output
 from backstay.cli.output.diagnosis import report_no_repair
 from backstay.cli.output.findings import exit_status
 from backstay.cli.output.sudo import as_typed
+from backstay.cli.output.tables import printable
 from backstay.cluster.flag_table import minor_of
 from backstay.doctor.checks import ALL
 from backstay.doctor.diagnosis import CAUSES
@@ -202,7 +203,7 @@ def command(
         click.echo(output.plan_text(plan.repair, diagnosis, is_undo=undo), err=True)
     warning = executor.undo_warning(facts) if undo else ""
     if warning:
-        click.echo(f"Warning: {warning}", err=True)
+        click.echo(f"Warning: {printable(warning)}", err=True)
     if plan is not None and not call.dry_run:
         call.confirm("Do this now?")
         with outliving_the_terminal(), call.progress() as progress:

@@ -37,6 +37,7 @@ from backstay.repository.retention.holds import LONGEST_REASON, Hold
 from backstay.resolve.all_copies import AllCopies
 from backstay.resolve.repositories import Access
 from backstay.resolve.retention_policy import with_entry_of
+from backstay.text.escapes import escaped
 from backstay.text.plural import enumerated
 
 if TYPE_CHECKING:
@@ -314,7 +315,7 @@ def _holds_of(backups: Sequence[Backup], holds: Sequence[SharedHold], word: str)
     if len({(hold.first.points, hold.first.reason) for hold in found}) > 1:
         raise errors.USAGE.error(
             f"`{word}` fits {len(found)} holds",
-            why="; ".join(f"{hold.first.id}: {hold.first.reason}" for hold in found),
+            why="; ".join(f"{hold.first.id}: {escaped(hold.first.reason)}" for hold in found),
             next_step="write the id of the hold",
         )
     return found
@@ -372,7 +373,7 @@ def _why_not_released(place: Place, copy: BackupCopy, now: datetime) -> errors.B
         place.name,
     )
     if holds:
-        why = f"it has the hold {holds[0].id}: {holds[0].reason}"
+        why = f"it has the hold {holds[0].id}: {escaped(holds[0].reason)}"
         next_step = advice("to end that hold, run `backstay hold remove {} {} --reason TEXT`", place.name, holds[0].id)
     elif copy.id not in place.uncompared():
         why = "only the rules of retention keep it"

@@ -23,6 +23,7 @@ from backstay.resolve.manual_backup import BackupRequest
 from backstay.resolve.repair_steps import Repair, RepairResult
 from backstay.resolve.repository_names import look_up
 from backstay.resolve.repository_repair import PlannedRepair, planned_repair
+from backstay.text.escapes import escaped
 
 
 @repository_command(
@@ -137,7 +138,9 @@ def _warn_before_write_off(call: RepositoryCall, planned: PlannedRepair, *, vers
     lost = {point.id for point in planned.plan.write_off}
     for hold in () if planned.plan.lost_holds else read_holds(planned.repository):
         if hold.is_active(call.now()) and (held := sorted(lost.intersection(hold.points))):
-            call.reporting.warn(f"the hold {hold.id} ({hold.reason}) is on backups that are lost: {', '.join(held)}")
+            call.reporting.warn(
+                f"the hold {hold.id} ({escaped(hold.reason)}) is on backups that are lost: {', '.join(held)}"
+            )
 
 
 def _as_data(planned: PlannedRepair, result: RepairResult, *, is_done: bool) -> dict[str, Plain]:

@@ -17,6 +17,7 @@ import click
 
 from backstay.cli import invocation
 from backstay.cli.diagnostic_log import printed_log
+from backstay.cli.output.terminal import coloured, escape, escape_message, wants_colours
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry.progress import LoggedProgress, Progress, SilentProgress
@@ -109,9 +110,9 @@ class Reporting:
         if self.quiet and level == "info":
             return
         if self.log_format is LogFormat.JSON or self.json_phases:
-            line = json.dumps({"level": level, "message": message, **fields}, ensure_ascii=False, default=str)
+            line = escape(json.dumps({"level": level, "message": message, **fields}, ensure_ascii=False, default=str))
         else:
-            line = for_terminal(message if level == "info" else f"{level}: {message}")
+            line = for_terminal(escape_message(message if level == "info" else f"{level}: {message}"))
         click.echo(line, err=True)
 
 
@@ -149,11 +150,10 @@ class JsonProgress:
 
 
 def for_terminal(text: str, environment: Mapping[str, str] | None = None) -> str:
-    """`text` for stderr: on a terminal, wrapped to its width and with colours."""
+    """Format `text` for stderr. Control characters are escaped even in a pipe, because logs are read on terminals too."""
     if not sys.stderr.isatty():
-        return text
+        return escape(text)
     from backstay.cli.output.line_wrap import fitted, from_here, paragraph
-    from backstay.cli.output.terminal import coloured, escape, wants_colours
 
     environment = invocation.current().environment if environment is None else environment
     with fitted(sys.stderr, environment):

@@ -18,6 +18,7 @@ import click
 from backstay.cli import invocation
 
 _CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
+_BEFORE_LABEL = re.compile(r"\n(?=[^\S\n]*(?:Error|warning|where|why|next|log|code|note):)")
 
 
 def terminal_text(text: str) -> str:
@@ -28,6 +29,11 @@ def terminal_text(text: str) -> str:
 def escape(text: str) -> str:
     """Write control characters as `\\u001b`, which is also valid in JSON strings."""
     return text if text.isascii() and text.isprintable() else _CONTROL.sub(_escaped, text)
+
+
+def escape_message(text: str) -> str:
+    """Escape control characters, and any line break after which quoted text would pass for a line of an error or a warning."""
+    return _BEFORE_LABEL.sub(r"\\n", escape(text))
 
 
 def _escaped(found: re.Match[str]) -> str:

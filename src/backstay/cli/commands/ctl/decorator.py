@@ -39,6 +39,7 @@ from backstay.cli.options.shared import (
 from backstay.cli.output.etcdctl import golang
 from backstay.cli.output.etcdctl.response import Printable
 from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.terminal import escape
 from backstay.errors import ExitStatus
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
@@ -196,9 +197,9 @@ class Ctl:
 
 
 def say(text: str, *, err: bool = False) -> None:
-    """Print lines; an empty text prints nothing. Surrogates are written as their original bytes."""
+    """Print lines; an empty text prints nothing. Errors are escaped; in other output, surrogates become their original bytes."""
     if text:
-        click.echo(golang.bytes_of(text), err=err)
+        click.echo(golang.bytes_of(escape(text) if err else text), err=err)
 
 
 def etcd_message(problem: errors.BackstayError) -> str | None:

@@ -17,6 +17,7 @@ from backstay.cli.output.tables import bullets
 from backstay.cli.output.times import day, moment, time_plain
 from backstay.errors.suggest import OWN, Command, advice, arguments, in_a_row, on_host, options, suggest
 from backstay.resolve.all_copies import AllCopies
+from backstay.text.escapes import escaped
 from backstay.text.plural import counted, enumerated, plural
 
 _MOST_IDS = 5
@@ -183,7 +184,7 @@ def refusal(copies: AllCopies, plans: Mapping[str, DeletionPlan], repository: st
     match first.protection:
         case Protection.HOLD:
             assert first.hold is not None
-            why = f"{subject} is held: {first.hold.reason}"
+            why = f"{subject} is held: {escaped(first.hold.reason)}"
             hold = arguments(filter(None, (repository, first.hold.id)))
             step = advice("if nobody needs it, run `backstay hold remove {} --reason TEXT` first", hold)
         case Protection.LOSS:
