@@ -8,6 +8,7 @@ import io
 import json
 import lzma
 import tarfile
+import tracemalloc
 import zipfile
 from collections.abc import Callable
 from pathlib import Path
@@ -19,13 +20,16 @@ from backstay.backups.companions import collect
 from backstay.backups.retention import reachability
 from backstay.crypto import object_encryption, signatures
 from backstay.errors import BackstayError
-from backstay.formats import cbor
+from backstay.formats import cbor, size_limits
+from backstay.formats.go_yaml import load_yaml
 from backstay.formats.mvcc import KeyValue
 from backstay.kube import helm
-from backstay.kube.decode import ObjectDecoder, text_json
+from backstay.kube.decode import ObjectDecoder
 from backstay.kube.encryption.talos import as_encryption_configuration
 from backstay.kube.keys import Layout
+from backstay.kube.patches.json_patch import apply_operations
 from backstay.kube.release import Release
+from backstay.kube.secret_values import LARGEST, SecretValues
 from backstay.repository.compression import pack, unpack
 from backstay.snapshot.opened import compression, open_file, zip_tar
 from backstay.snapshot.opened import unpack as opened_unpack
@@ -107,8 +111,8 @@ def test_objects_are_only_so_deep() -> None:
 
     json_head = b'{"kind":"ConfigMap","apiVersion":"v1","a":'
     cbor_head = b"\xd9\xd9\xf7\xa3\x44kind\x49ConfigMap\x4aapiVersion\x42v1\x41a"
-    for depth in (text_json.MAX_DEPTH - 10, text_json.MAX_DEPTH + 10):
-        assert (problem(json_head + b"[" * depth + b"]" * depth + b"}") is None) is (depth < text_json.MAX_DEPTH)
+    for depth in (size_limits.MAX_DEPTH - 10, size_limits.MAX_DEPTH + 10):
+        assert (problem(json_head + b"[" * depth + b"]" * depth + b"}") is None) is (depth < size_limits.MAX_DEPTH)
     for depth in (cbor.MAX_DEPTH - 10, cbor.MAX_DEPTH + 10):
         assert (problem(cbor_head + b"\x81" * depth + b"\x00") is None) is (depth < cbor.MAX_DEPTH)
 
@@ -167,3 +171,43 @@ def test_yaml_of_helm_and_talos_expands_only_so_far(kind: str) -> None:
 
 def test_a_record_of_helm_is_only_so_deep() -> None:
     assert helm.manifests_of(helm_record("[" * 5000)) is None
+
+
+def test_a_record_of_helm_unpacks_only_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
+    record = helm_record(json.dumps({"manifest": "kind: ConfigMap", "chart": "x" * 2000}))
+    assert helm.manifests_of(record)
+    monkeypatch.setattr(helm, "LARGEST_BYTES", 2000)
+    assert helm.manifests_of(record) is None
+
+
+def test_commas_in_strings_do_not_count_as_json_values(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(size_limits, "MOST_VALUES", 10)
+    assert not size_limits.has_too_many_values(json.dumps(['\\",[{' * 20, "\\", "," * 20]).encode())
+    assert size_limits.has_too_many_values(json.dumps(["\\", *[0] * 11]).encode())
+
+
+def test_yaml_aliases_count_with_the_bytes_that_they_repeat() -> None:
+    def repeated(count: int) -> str:
+        return f"[&a {'x' * (1 << 20)}, {'*a, ' * count}]"
+
+    assert len(load_yaml(repeated(8))) == 9
+    with pytest.raises(ValueError, match="expand to more than 8 MiB"):
+        load_yaml(repeated(9))
+
+
+def test_copy_operations_count_with_the_bytes_that_they_copy() -> None:
+    copies = [{"op": "copy", "from": "/a", "path": f"/b{number}"} for number in range(4)]
+    assert len(apply_operations({"a": "x" * (1 << 20)}, copies[:3])) == 4
+    with pytest.raises(ValueError, match="limit of 4 MiB"):
+        apply_operations({"a": "x" * (1 << 20)}, copies)
+
+
+def test_an_annotation_with_many_packed_parts_is_not_unpacked_beyond_the_limit() -> None:
+    part = base64.b64encode(gzip.compress(b"." * LARGEST)).decode()
+    tracemalloc.start()
+    try:
+        assert SecretValues({"stringData": {"password": "hunter22"}}).occur_in(",".join([part] * 30))
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 8 * LARGEST

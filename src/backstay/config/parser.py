@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import os
+import re
 import tomllib
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -25,6 +26,9 @@ from backstay.text.plural import counted
 LARGEST_FILE = 256 * 1024
 LONGEST_LINE = 2048
 """Lines have a limit, because the time that tomllib needs grows with the square of a dotted key's length."""
+MOST_KEY_PARTS = 32
+"""The memory that tomllib needs for a dotted key grows with the square of its length."""
+_LONG_KEY = re.compile(rf"""[\s\[]*+(?:(?:[\w-]++|"(?:[^"\\]|\\.)*+"|'[^']*+')\s*+\.\s*+){{{MOST_KEY_PARTS}}}""")
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +93,8 @@ def read(content: bytes) -> Reading:
             return _unreadable(
                 number, f"the line has more than {LONGEST_LINE} characters", "put each element on its own line"
             )
+        if _LONG_KEY.match(line):
+            return _unreadable(number, f"the key has more than {MOST_KEY_PARTS} parts", f"see {PAGE}")
     try:
         document = tomllib.loads(text)
         lines = lines_of_keys(text)

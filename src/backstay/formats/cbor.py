@@ -17,6 +17,7 @@ import struct
 from typing import Any
 
 from backstay.errors import FormatError
+from backstay.formats.size_limits import MOST_VALUES
 
 MAX_DEPTH = 128
 _BASE64_TAGS = {21: base64.urlsafe_b64encode, 22: base64.standard_b64encode}
@@ -42,6 +43,7 @@ class _Reader:
     def __init__(self, data: bytes) -> None:
         self.data = data
         self.position = 0
+        self._values_left = MOST_VALUES
 
     def value(self, depth: int) -> Any:
         if depth > MAX_DEPTH:
@@ -59,10 +61,10 @@ class _Reader:
         if major == 2 or major == 3:
             return self._take(argument).decode("utf-8", "replace")
         if major == 4:
-            self._refuse_more_than_left(argument, start)
+            self._reserve(argument, argument, start)
             return [self.value(depth + 1) for _ in range(argument)]
         if major == 5:
-            self._refuse_more_than_left(argument * 2, start)
+            self._reserve(argument, argument * 2, start)
             return dict(self._pair(depth + 1) for _ in range(argument))
         return self._tagged(argument, depth)
 
@@ -109,6 +111,9 @@ class _Reader:
         self.position = end
         return taken
 
-    def _refuse_more_than_left(self, elements: int, start: int) -> None:
-        if elements > len(self.data) - self.position:
+    def _reserve(self, elements: int, least_bytes: int, start: int) -> None:
+        if least_bytes > len(self.data) - self.position:
             raise FormatError("a CBOR list or map has more elements than the value has bytes", offset=start)
+        self._values_left -= elements
+        if self._values_left < 0:
+            raise FormatError("CBOR is too large", offset=start, why=f"more than {MOST_VALUES:,} values")

@@ -17,6 +17,7 @@ from backstay.formats import cbor, protowire
 from backstay.formats.encryption_metadata import KEY_PREFIX, MARK, name_of
 from backstay.formats.kubernetes_storage import CBOR_MAGIC, KUBERNETES_PREFIXES, PROTOBUF_MAGIC
 from backstay.formats.mvcc import KeyValue
+from backstay.formats.size_limits import has_too_many_values
 
 _FIELD = "deletionTimestamp"
 _PROTOBUF_PATH = (2, 1, 9)
@@ -39,7 +40,7 @@ def is_terminating(item: KeyValue) -> bool | None:
             return bool(_message_at(value, _PROTOBUF_PATH))
         if _FIELD.encode() not in value or not value.lstrip().startswith((b"{", CBOR_MAGIC)):
             return False
-        document = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
+        document = _document(value)
     except FormatError, ValueError, RecursionError:
         return unknown
     metadata = document.get("metadata") if isinstance(document, dict) else None
@@ -63,7 +64,7 @@ def field_managers(value: bytes) -> list[str]:
             fields = protowire.read_fields(_message_at(value, _METADATA_PATH))
             entries = [content for number, _, content in fields if number == _MANAGED and isinstance(content, bytes)]
             return [_first_field(entry, _MANAGER).decode() for entry in entries]
-        document: Any = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
+        document = _document(value)
         return [str(entry["manager"]) for entry in document["metadata"]["managedFields"]]
     except FormatError, ValueError, LookupError, TypeError, RecursionError:
         return []
@@ -74,10 +75,18 @@ def _timestamp(value: bytes, field: str, path: tuple[int, ...]) -> float | None:
         if value.startswith(PROTOBUF_MAGIC):
             time = {number: content for number, _, content in protowire.read_fields(_message_at(value, path))}
             return datetime.fromtimestamp(int(time[_SECONDS]), UTC).timestamp()
-        document: Any = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
+        document = _document(value)
         return datetime.fromisoformat(document["metadata"][field]).timestamp()
     except FormatError, ValueError, LookupError, TypeError, OverflowError, OSError, RecursionError:
         return None
+
+
+def _document(value: bytes) -> Any:
+    if value.startswith(CBOR_MAGIC):
+        return cbor.decode(value)
+    if has_too_many_values(value):
+        raise ValueError("the JSON has too many values")
+    return json.loads(value)
 
 
 def _message_at(value: bytes, path: tuple[int, ...]) -> bytes:

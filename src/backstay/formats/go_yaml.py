@@ -20,7 +20,7 @@ if TYPE_CHECKING:  # loaded at the first document: discovery needs this module o
     import yaml
 
 _TAG = "tag:yaml.org,2002:"
-MOST_VALUES = 1_000_000
+_LONGEST_INTEGER = 1000
 _WORDS: tuple[tuple[str, str, Sequence[str]], ...] = (
     ("bool", r"y|Y|yes|Yes|YES|on|On|ON|true|True|TRUE|n|N|no|No|NO|off|Off|OFF|false|False|FALSE", "yYnNtTfFoO"),
     ("null", r"~|null|Null|NULL|", ("~", "n", "N", "")),
@@ -32,7 +32,7 @@ _WORDS: tuple[tuple[str, str, Sequence[str]], ...] = (
 
 @cache
 def _loader() -> type[yaml.SafeLoader]:
-    """libyaml's parser, which refuses deep nesting at once. It recognises numbers and booleans as Go's library does."""
+    """Return a loader with libyaml's parser that recognises numbers and booleans as Go's library does."""
     import yaml
 
     class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]  # chosen at run time
@@ -41,45 +41,34 @@ def _loader() -> type[yaml.SafeLoader]:
 
     for name, pattern, first in _WORDS:
         Loader.add_implicit_resolver(_TAG + name, re.compile(rf"(?:{pattern})\Z"), list(first))
+    Loader.add_constructor(_TAG + "int", _integer)
     return Loader
 
 
-def require_few_aliases(document: yaml.Node) -> None:
-    """Raise `ValueError` if aliases multiply the document: eleven short lines can stand for billions of values."""
-    import yaml
-
-    sizes: dict[int, int] = {}
-
-    def size(node: yaml.Node) -> int:
-        if isinstance(node, yaml.ScalarNode):
-            return 1
-        if id(node) not in sizes:
-            sizes[id(node)] = MOST_VALUES  # if the node contains itself, it has no end
-            children = (
-                node.value if isinstance(node, yaml.SequenceNode) else (part for pair in node.value for part in pair)
-            )
-            sizes[id(node)] = 1 + sum(map(size, children))
-        return sizes[id(node)]
-
-    if size(document) > MOST_VALUES:
-        raise ValueError(f"with its aliases, the YAML has more than {MOST_VALUES:,} values")
+def _integer(loader: yaml.SafeLoader, node: yaml.ScalarNode) -> int | str:
+    """Construct an integer. As in Go, an extremely long one remains a string, which also avoids a slow conversion."""
+    return loader.construct_scalar(node) if len(node.value) > _LONGEST_INTEGER else loader.construct_yaml_int(node)
 
 
 def load_yaml(content: bytes | str) -> Any:
     """The first document; None if there is none. Raises `ValueError` with the line of the fault."""
-    return next(load_documents(content), None)
+    return next(load_documents(content, only_first=True), None)
 
 
-def load_documents(content: bytes | str) -> Iterator[Any]:
+def load_documents(content: bytes | str, *, only_first: bool = False) -> Iterator[Any]:
     """Each document, as Helm and Talos read them. Raises like `load_yaml`."""
     import yaml
 
+    from backstay.formats.yaml_limits import require_bounded
+
     text = decode_text(content) if isinstance(content, bytes) else content
     try:
+        require_bounded(text, _loader(), only_first=only_first)
         loader = _loader()(text)
         while loader.check_node() and (node := loader.get_node()) is not None:
-            require_few_aliases(node)
             yield loader.construct_document(node)
+            if only_first:
+                return
     except yaml.MarkedYAMLError as problem:
         mark = problem.problem_mark or problem.context_mark
         line = mark.line + 1 if mark is not None else 1
@@ -88,5 +77,5 @@ def load_documents(content: bytes | str) -> Iterator[Any]:
         raise ValueError(f"line {number or line}: {why}") from problem
     except yaml.YAMLError as problem:
         raise ValueError(" ".join(str(problem).split())) from problem
-    except RecursionError as problem:
-        raise ValueError("the YAML is nested too deeply") from problem
+    except (LookupError, AttributeError, TypeError) as problem:  # PyYAML does not check a value against its tag
+        raise ValueError("a value does not match its tag") from problem

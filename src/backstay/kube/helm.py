@@ -14,7 +14,8 @@ from backstay.kube.values import JsonObject
 
 RECORD_KINDS = ("Secret", "ConfigMap")
 RECORD_PREFIX = "sh.helm.release.v1."
-_LARGEST_BYTES = 64 << 20
+LARGEST_BYTES = 24 << 20
+"""The unpacked size of a record. Kubernetes stores at most 1 MiB, and charts compress by a factor of about ten."""
 _GZIP = 16 + zlib.MAX_WBITS
 
 
@@ -64,7 +65,7 @@ def manifests_of(record: JsonObject) -> list[JsonObject] | None:
         packed = base64.b64decode(text(record, "data", "release"))
         if text(record, "kind") == "Secret":
             packed = base64.b64decode(packed)
-        release = text_json.decode(zlib.decompressobj(_GZIP).decompress(packed, _LARGEST_BYTES))
+        release = text_json.decode(zlib.decompressobj(_GZIP).decompress(packed, LARGEST_BYTES))
         documents = load_documents(text(release, "manifest"))
         return [document for document in documents if isinstance(document, dict)]
     except ValueError, zlib.error, FormatError:

@@ -11,7 +11,8 @@ import binascii
 import contextlib
 import re
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import chain
 
 from backstay.kube.values import JsonObject
 
@@ -47,15 +48,16 @@ class SecretValues:
         """Whether `text` contains one of the values in any encoding."""
         if not self._long and self._short is None:
             return False
-        left, layer = LARGEST, [text]
+        left = LARGEST
+        layer: Iterable[str] = [text]
         for _ in range(_DEEPEST):
-            inner: list[str] = []
+            searched: list[str] = []
             for candidate in layer:
                 left -= len(candidate)
                 if left < 0 or self._stand_in(candidate):
                     return True
-                inner += _unwrapped(candidate)
-            layer = inner
+                searched.append(candidate)
+            layer = chain.from_iterable(map(_unwrapped, searched))  # lazily, so that unpacking stops at the limit
         return False
 
     def _stand_in(self, text: str) -> bool:

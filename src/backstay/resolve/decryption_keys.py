@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -12,6 +13,8 @@ from backstay.text.encoding import decode_text, line_at
 
 if TYPE_CHECKING:
     from backstay.kube.encryption import Decryption
+
+_CHECK_PATH = "check the path after --encryption-config or --kms-keys"
 
 
 def decryption_of(
@@ -50,12 +53,16 @@ def read_text(path: Path) -> str:
     try:
         return decode_text(read_small(path))
     except OSError as problem:
+        if problem.errno == errno.EFBIG:
+            raise errors.ENCRYPTION_CONFIG_INVALID.error(
+                f"`{path}` is too large", where=str(path), why=problem.strerror or "", next_step=_CHECK_PATH
+            ) from problem
         is_missing = isinstance(problem, FileNotFoundError)
         raise errors.SOURCE_UNREADABLE.error(
             f"cannot read `{path}`",
             where=str(path),
             why=problem.strerror or "",
-            next_step="check the path after --encryption-config or --kms-keys" if is_missing else "",
+            next_step=_CHECK_PATH if is_missing else "",
         ) from problem
     except UnicodeDecodeError as problem:
         raise errors.ENCRYPTION_CONFIG_INVALID.error(

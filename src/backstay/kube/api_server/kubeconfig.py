@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import binascii
 import os
+import reprlib
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -24,8 +25,9 @@ from backstay.runtime.small_files import read_small
 
 _KUBEADM = "etc/kubernetes/admin.conf"
 _USUAL = ".kube/config"
-_LARGEST_BYTES = 8 << 20
+LARGEST_BYTES = 8 << 20
 """Enough for a thousand clusters with their certificates."""
+_LONGEST_NAME = 4096
 _EXTENSION = "client.authentication.k8s.io/exec"
 _LISTS = ("clusters", "users", "contexts")
 
@@ -80,8 +82,8 @@ def read_access(
         document = _read(path)
         for name in _LISTS:
             for entry in _listed(document.get(name)):
-                entries[name].setdefault(str(entry.get("name")), _absolute(entry.get(name[:-1]), path.parent))
-        current = current or str(document.get("current-context") or "")
+                entries[name].setdefault(_name(entry.get("name")), _absolute(entry.get(name[:-1]), path.parent))
+        current = current or _name(document.get("current-context") or "")
     if not current:
         raise _unusable("no context is chosen", files, next_step="choose a context with --context")
     chosen = entries["contexts"].get(current)
@@ -94,16 +96,17 @@ def read_access(
             next_step="choose a context with --context, or another kubeconfig with --kubeconfig",
         )
     for kind in ("cluster", "user"):
-        if chosen.get(kind) and str(chosen[kind]) not in entries[f"{kind}s"]:
+        if chosen.get(kind) and _name(chosen[kind]) not in entries[f"{kind}s"]:
             known = ", ".join(sorted(entries[f"{kind}s"])) or "none"
-            why = f"the context names the {kind} {chosen[kind]!r}, which the kubeconfig does not have; its {kind}s are: {known}"
+            missing = _name(chosen[kind])
+            why = f"the context names the {kind} {missing!r}, which the kubeconfig does not have; its {kind}s are: {known}"
             raise _unusable(
                 f"the context {current!r} cannot be used",
                 files,
                 why=why,
                 next_step="correct the name in the kubeconfig",
             )
-    cluster, user = (entries[f"{section}s"].get(str(chosen.get(section)), {}) for section in ("cluster", "user"))
+    cluster, user = (entries[f"{section}s"].get(_name(chosen.get(section)), {}) for section in ("cluster", "user"))
     try:
         return _access(current, cluster, user, environment)
     except (OSError, ValueError) as problem:
@@ -141,13 +144,18 @@ def _usual_files(environment: Mapping[str, str], root: Path | None) -> list[Path
 
 def _read(file: Path) -> dict[str, Any]:
     try:
-        document = load_yaml(read_small(file, _LARGEST_BYTES))
+        document = load_yaml(read_small(file, LARGEST_BYTES))
     except (OSError, ValueError) as problem:
         raise _malformed("the kubeconfig cannot be read", file, why=str(problem)) from problem
     if not isinstance(document, dict):
         why = "the file is empty" if document is None else "it has no `clusters:`, `users:` and `contexts:`"
         raise _malformed("the file is not a kubeconfig", file, why=why)
     return document
+
+
+def _name(value: object) -> str:
+    """Return a name or URL as text of limited length, because errors quote it and aliases can expand it to megabytes."""
+    return reprlib.repr(value) if isinstance(value, dict | list) else str(value)[:_LONGEST_NAME]
 
 
 def _listed(value: object) -> list[dict[str, Any]]:
@@ -168,7 +176,7 @@ def _absolute(entry: object, directory: Path) -> dict[str, Any]:
 def _access(
     context: str, cluster: Mapping[str, Any], user: Mapping[str, Any], environment: Mapping[str, str]
 ) -> Access:
-    server = str(cluster.get("server") or "")
+    server = _name(cluster.get("server") or "")
     if not server.startswith(("https://", "http://")):
         raise ValueError(
             f"the `server` of the context's cluster does not begin with https://: {server!r}"

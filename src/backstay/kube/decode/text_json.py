@@ -10,15 +10,15 @@ import re
 from typing import Any, NoReturn
 
 from backstay.errors import FormatError
+from backstay.formats.size_limits import MAX_DEPTH, MOST_VALUES, has_too_many_values
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
-
-MAX_DEPTH = 200
-"""Schemas of CRDs are the deepest real objects, with some dozens of levels. The limit lets callers recurse safely."""
 
 
 def decode(data: bytes) -> Any:
     """The JSON value in `data`; text that is not UTF-8 becomes U+FFFD. Raises `FormatError`."""
+    if has_too_many_values(data):
+        raise FormatError("JSON is too large", offset=0, why=f"more than {MOST_VALUES:,} values")
     try:
         text = data.decode("utf-8")
     except UnicodeDecodeError:

@@ -9,7 +9,7 @@ from typing import Any
 
 from backstay.errors import FormatError
 
-_SIZE_LIMIT = 2 << 20
+LARGEST_BYTES = 2 << 20
 """YAML is slow to read, so larger values are refused. By default, etcd does not accept them either."""
 
 
@@ -17,7 +17,9 @@ def decode(data: bytes) -> Any:
     """The YAML in `data` as a JSON value. Raises `FormatError`."""
     import yaml
 
-    if len(data) > _SIZE_LIMIT:
+    from backstay.formats.yaml_limits import require_bounded
+
+    if len(data) > LARGEST_BYTES:
         raise FormatError("YAML is too large", offset=0)
 
     class Loader(yaml.SafeLoader):
@@ -32,9 +34,11 @@ def decode(data: bytes) -> Any:
         first: [(tag, pattern) for tag, pattern in resolvers if tag != "tag:yaml.org,2002:timestamp"]
         for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
     }
+    text = data.decode("utf-8", "replace")
     try:
-        value = yaml.load(data.decode("utf-8", "replace"), Loader)
-    except (yaml.YAMLError, ValueError, TypeError) as problem:
+        require_bounded(text, Loader)
+        value = yaml.load(text, Loader)
+    except (yaml.YAMLError, ValueError, TypeError, LookupError, AttributeError) as problem:
         raise FormatError("YAML is malformed", offset=0, why=str(problem).partition("\n")[0]) from problem
     except RecursionError as problem:
         raise FormatError("YAML is nested too deeply", offset=0) from problem

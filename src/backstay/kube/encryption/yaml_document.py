@@ -15,10 +15,12 @@ from typing import Any, NamedTuple, NoReturn
 
 import yaml
 
-from backstay.formats.go_yaml import require_few_aliases
+from backstay.formats.yaml_limits import require_bounded
 from backstay.text.encoding import odd_line
 
 _TAG = "tag:yaml.org,2002:"
+_LONGEST_PATH = 300
+"""Values below a longer path get the line of their parent, because storing each path would take too much memory."""
 
 
 class Unquoted(NamedTuple):
@@ -50,12 +52,20 @@ class Document:
         return self.lines.get(path, 1)
 
 
-def read_document(text: str) -> Document:
-    """The first document of `text`. Raises `Mistake`."""
+def read_document(text: str, *, lines_before: int = 0) -> Document:
+    """Return the first document of `text`, which follows `lines_before` other lines of its file. Raises `Mistake`."""
     try:
+        document = _first_document(text)
+    except Mistake as mistake:
+        mistake.line += lines_before
+        raise
+    return Document(document.value, {path: line + lines_before for path, line in document.lines.items()})
+
+
+def _first_document(text: str) -> Document:
+    try:
+        require_bounded(text, _Loader, only_first=True)
         node = next(iter(yaml.compose_all(text, _Loader)), None)
-        if node is not None:
-            require_few_aliases(node)
     except yaml.MarkedYAMLError as problem:
         mark = problem.problem_mark or problem.context_mark
         _refuse(text, problem.problem or "it is not YAML", mark.line + 1 if mark is not None else 1)
@@ -63,8 +73,6 @@ def read_document(text: str) -> Document:
         _refuse(text, f"it has a control character, {problem.character!r}", text.count("\n", 0, problem.position) + 1)
     except ValueError as problem:
         raise Mistake(str(problem), 1) from None
-    except RecursionError:
-        raise Mistake("it is nested too deeply", 1) from None
     if node is None or (isinstance(node, yaml.ScalarNode) and not node.value):
         raise Mistake("its first document is empty", 1)
     document = Document(None)
@@ -74,7 +82,10 @@ def read_document(text: str) -> Document:
 def plain(value: Any) -> Any:
     """The value with Python's numbers and booleans instead of `Unquoted`, so that it can be written as YAML."""
     if isinstance(value, Unquoted):
-        return yaml.safe_load(value.text)
+        try:
+            return yaml.safe_load(value.text)
+        except ValueError, yaml.YAMLError:  # such as `0x_`, or a number with thousands of digits
+            return value.text
     if isinstance(value, dict):
         return {name: plain(element) for name, element in value.items()}
     return [plain(element) for element in value] if isinstance(value, list) else value
@@ -133,12 +144,9 @@ class _Reading:
         if isinstance(node, yaml.ScalarNode):
             return _scalar(node)
         if id(node) in self._made:
-            if self._made[id(node)] is None:
-                raise Mistake("it contains itself", line)
             return self._made[id(node)]
-        self._made[id(node)] = None
         if isinstance(node, yaml.SequenceNode):
-            made: Any = [self.value(child, f"{path}[{index}]") for index, child in enumerate(node.value)]
+            made: Any = [self.value(child, _below(path, f"[{index}]")) for index, child in enumerate(node.value)]
         else:
             made = self._mapping(node, path)
         self._made[id(node)] = made
@@ -149,17 +157,25 @@ class _Reading:
         merged: dict[str, Any] = {}
         for key, content in node.value:
             if key.tag == f"{_TAG}merge":
-                found = self.value(content, f"{path}.<<")
+                found = self.value(content, _below(path, ".<<"))
                 for element in found if isinstance(found, list) else [found]:
+                    if not isinstance(element, dict):
+                        raise Mistake("`<<` must be followed by a map or a list of maps", key.start_mark.line + 1)
                     merged |= {name: value for name, value in element.items() if name not in merged}
                 continue
+            if not isinstance(key, yaml.ScalarNode):
+                raise Mistake("the name of a field must not be a list or a map", key.start_mark.line + 1)
             name = str(key.value)
             if name in made:
                 raise Mistake(f"`{name}` is given twice", key.start_mark.line + 1, "remove one of the two")
-            own = f"{path}.{name}" if path else name
+            own = _below(path, f".{name}" if path else name)
             self._lines.setdefault(own, key.start_mark.line + 1)
             made[name] = self.value(content, own)
         return {**merged, **made}
+
+
+def _below(path: str, step: str) -> str:
+    return path if len(path) > _LONGEST_PATH else path + step
 
 
 def _scalar(node: yaml.ScalarNode) -> Any:

@@ -10,11 +10,14 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
+from backstay.formats.size_limits import MAX_DEPTH, SizeBudget
 from backstay.kube.compare import compare_objects
 from backstay.kube.values import JsonObject
 
+LARGEST_GROWTH = 4 << 20
+"""Each `copy` can double an object. The API server accepts at most 3 MiB in one request."""
 _OPERANDS = {"add": "value", "remove": "path", "replace": "value", "move": "from", "copy": "from", "test": "value"}
-_POINTER = re.compile(r"(/([^/~]|~[01])*)+")
+_POINTER = re.compile(r"(?:/(?:[^/~]++|~[01])*+)++")
 _INDEX = re.compile(r"0|-?[1-9][0-9]{0,8}")
 
 
@@ -32,21 +35,36 @@ def check_operations(operations: Sequence[Any]) -> None:
                 raise ValueError(
                     f"`{member}` of operation {number} must look like /spec/replicas; in a name, write ~1 for / and ~0 for ~"
                 )
+            if member != "value" and pointer.count("/") > MAX_DEPTH:
+                raise ValueError(f"`{member}` of operation {number} has more than {MAX_DEPTH} levels")
+
+
+def growth_budget() -> SizeBudget:
+    """Return the budget for everything that JSON patches add, copy or move in one object."""
+    return SizeBudget(LARGEST_GROWTH, "the values that the patches add, copy or move")
 
 
 def apply_operations(
-    document: JsonObject, operations: Sequence[JsonObject], whole: JsonObject | None = None
+    document: JsonObject,
+    operations: Sequence[JsonObject],
+    whole: JsonObject | None = None,
+    budget: SizeBudget | None = None,
 ) -> JsonObject:
     """A patched copy of `document`. Raises `ValueError` if an operation does not apply.
 
-    If `document` is `whole` without some fields, these fields can still be removed.
+    If `document` is `whole` without some fields, these fields can still be removed. Several patches can share a `budget`.
     """
+    budget = budget or growth_budget()
     patched = copy.deepcopy(document)
     for operation in operations:
         name, path = operation["op"], operation["path"]
         is_stripped = whole is not None and _has(whole, path) and not (_has(document, path) or _has(patched, path))
         if is_stripped and name == "remove":
             continue
+        if name in ("move", "copy"):
+            budget.spend(_get(patched, operation["from"]), path.count("/"))
+        elif name in ("add", "replace"):
+            budget.spend(operation["value"], path.count("/"))
         if name == "test":
             if compare_objects({"value": _get(patched, path)}, {"value": operation["value"]}):
                 raise ValueError(f"the test of {path} failed")

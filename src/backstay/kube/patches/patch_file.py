@@ -14,10 +14,12 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
 from backstay import errors
+from backstay.formats.size_limits import SizeBudget
 from backstay.kube.encryption.yaml_document import Document, Mistake, Unquoted, read_document
 from backstay.kube.patches.json_patch import check_operations
 from backstay.kube.patches.merge_patch import check_directives, is_deletion
@@ -27,6 +29,8 @@ from backstay.kube.values import Identity, JsonObject
 from backstay.runtime.small_files import read_small
 from backstay.text.encoding import decode_text, line_at
 
+LARGEST_EXPANSION = 4 << 20
+"""The size of all patches of one file, including the files that they refer to, with their aliases expanded."""
 _PATTERNS = ("group", "version", "kind", "name", "namespace")
 _SELECTORS = {"labelSelector": "labels", "annotationSelector": "annotations"}
 _OF_KUSTOMIZATION = ("patches", "apiVersion", "kind", "metadata", "resources")
@@ -70,7 +74,8 @@ class Patch:
 
 def read_patches(file: Path) -> Iterator[Patch]:
     """The patches in a file. Raises `PATCH_INVALID`."""
-    document, *later = _read(file)
+    budget = SizeBudget(LARGEST_EXPANSION, "the patches, with their aliases and files,")
+    document, *later = islice(_read(file), 2)
     if later:
         raise _invalid(f"{file}:{later[0].line('')}", "it has a second document", "put all patches into one list")
     entries, path = document.value, ""
@@ -83,17 +88,18 @@ def read_patches(file: Path) -> Iterator[Patch]:
     for index, entry in enumerate(entries):
         place = f"{file}:{document.line(f'{path}[{index}]')}" if document.lines else f"{file}, patch {index + 1}"
         try:
-            yield from _patches(entry, file.parent, place)
+            yield from _patches(entry, file.parent, place, budget)
         except ValueError as problem:
             raise _invalid(place, str(problem)) from problem
 
 
-def _patches(entry: Any, directory: Path, place: str) -> Iterator[Patch]:
+def _patches(entry: Any, directory: Path, place: str, budget: SizeBudget) -> Iterator[Patch]:
     if isinstance(entry, dict) and "op" in entry:
         raise ValueError("an operation of a JSON patch belongs below `patch`, beside a `target`")
     _require_fields(entry, "a patch", ("target", "patch", "path", "options"))
     _require_fields(entry.get("options", {}), "`options`", _OPTIONS)
-    for content in _contents(entry, directory):
+    budget.spend(entry)
+    for content in _contents(entry, directory, budget):
         if not isinstance(content, list | dict) or not content:
             raise ValueError("the patch must be a list of operations, or the fields to merge")
         typed = _typed(content, is_yaml_1_1=isinstance(content, list))
@@ -121,18 +127,23 @@ def _merge_patch(entry: JsonObject, content: JsonObject, place: str) -> Patch:
     return Patch(target=target, content=changes, place=place, has_target="target" in entry)
 
 
-def _contents(entry: JsonObject, directory: Path) -> list[Any]:
-    """One value for each document of the patch."""
+def _contents(entry: JsonObject, directory: Path, budget: SizeBudget) -> Iterator[Any]:
+    """Yield one value for each document of the patch."""
     if ("patch" in entry) == ("path" in entry):
         raise ValueError("a patch needs either `patch` or `path`")
     if "path" in entry:
         if not text(entry, "path"):
             raise ValueError("`path` must be the name of a file")
-        return [document.value for document in _read(directory / entry["path"])]
-    if not isinstance(entry["patch"], str):
-        return [entry["patch"]]
+        documents = _read(directory / entry["path"], budget)
+    elif isinstance(entry["patch"], str):
+        documents = _parse(entry["patch"])
+    else:
+        yield entry["patch"]
+        return
     try:
-        return [document.value for document in _parse(entry["patch"])]
+        for document in documents:
+            budget.spend(document.value)
+            yield document.value
     except Mistake as mistake:
         raise ValueError(f"line {mistake.line} of `patch`: {mistake.why}") from mistake
 
@@ -169,7 +180,7 @@ def _target(given: Any) -> Target:
                 patterns[name] = re.compile(re.sub(r"\[:([a-z]+):\]", lambda found: _POSIX_CLASSES[found[1]], value))
         except errors.FormatError as problem:
             raise ValueError(f"`{name}` of the target: {problem.why or problem.what}") from problem
-        except (re.error, KeyError) as problem:
+        except (re.error, KeyError, RecursionError, OverflowError) as problem:
             raise ValueError(f"`{name}` of the target is not a regular expression (.* matches any text)") from problem
     return Target(patterns=patterns, selectors=selectors)
 
@@ -196,9 +207,12 @@ def _without(fields: JsonObject, names: Collection[str]) -> JsonObject:
     return {name: value for name, value in fields.items() if name not in names}
 
 
-def _read(file: Path) -> list[Document]:
+def _read(file: Path, budget: SizeBudget | None = None) -> Iterator[Document]:
     try:
-        return _parse(decode_text(read_small(file)))
+        content = decode_text(read_small(file))
+        if budget is not None:
+            budget.spend(content)
+        yield from _parse(content)
     except OSError as problem:
         is_inline = str(file).lstrip().startswith(("{", "["))
         step = (
@@ -216,17 +230,21 @@ def _read(file: Path) -> list[Document]:
         raise _invalid(f"{file}:{mistake.line}", mistake.why, mistake.next_step) from mistake
 
 
-def _parse(content: str) -> list[Document]:
-    """The documents of `content` that are not empty; at least one. Raises `Mistake`."""
+def _parse(content: str) -> Iterator[Document]:
+    """Yield the documents of `content` that are not empty; at least one. Raises `Mistake`."""
     if "\t" in content:
         with suppress(ValueError, RecursionError):
-            return [Document(json.loads(content))]  # JSON may be indented with tabs, and YAML may not
-    documents, lines_before = [], 0
+            yield Document(json.loads(content))  # JSON may be indented with tabs, and YAML may not
+            return
+    is_empty = True
+    lines_before = 0
     for part in _DOCUMENT_START.split(content):
         if any(line.partition("#")[0].strip() not in ("", "---") for line in part.splitlines()):
-            documents.append(read_document("\n" * lines_before + part))
+            is_empty = False
+            yield read_document(part, lines_before=lines_before)
         lines_before += part.count("\n")
-    return documents or [read_document(content)]
+    if is_empty:
+        yield read_document(content)
 
 
 def _invalid(place: str, why: str, next_step: str = "") -> errors.BackstayError:

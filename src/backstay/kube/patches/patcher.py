@@ -7,7 +7,8 @@ import copy
 from collections.abc import Callable, Iterator, Sequence
 
 from backstay import errors
-from backstay.kube.patches.json_patch import apply_operations
+from backstay.formats.size_limits import SizeBudget
+from backstay.kube.patches.json_patch import apply_operations, growth_budget
 from backstay.kube.patches.merge_patch import merge
 from backstay.kube.patches.patch_file import Patch
 from backstay.kube.resources import is_of_kubernetes
@@ -81,9 +82,10 @@ class Patcher:
         if not patches:
             return obj
         patched = copy.deepcopy(obj)
+        budget = growth_budget()
         for patch in patches:
             try:
-                patched = _apply(patch, identity, patched, stored)
+                patched = _apply(patch, identity, patched, stored, budget)
             except ValueError as problem:
                 raise errors.PatchInvalid(
                     f"a patch cannot be applied to {identity}",
@@ -102,9 +104,11 @@ class Patcher:
         return volume is not None and _storage_class(volume) != wanted
 
 
-def _apply(patch: Patch, identity: Identity, obj: JsonObject, stored: JsonObject | None) -> JsonObject:
+def _apply(
+    patch: Patch, identity: Identity, obj: JsonObject, stored: JsonObject | None, budget: SizeBudget
+) -> JsonObject:
     if isinstance(patch.content, list):
-        patched = apply_operations(obj, patch.content, stored)
+        patched = apply_operations(obj, patch.content, stored, budget)
     else:
         patched = merge(obj, patch.content, is_strategic=is_of_kubernetes(identity.group))
     for path in _IDENTITY:

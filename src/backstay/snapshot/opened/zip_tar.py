@@ -10,7 +10,8 @@ import tarfile
 import zipfile
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import IO, BinaryIO, NamedTuple
+from itertools import islice
+from typing import IO, Any, BinaryIO, NamedTuple, cast
 
 from backstay import errors
 from backstay.snapshot.opened.compression import PIECE_BYTES
@@ -18,6 +19,10 @@ from backstay.snapshot.opened.file_type import HEAD_BYTES, ZIP, is_database, pac
 
 DATABASE, LOG = "member/snap/db", "member/wal/"
 MOST_ENTRIES = 10_000
+LARGEST_INDEX = 16 << 20
+"""The size of the directory of a zip file, or of all headers of a tar file. Python's readers keep all of it in memory."""
+_MOST_GLOBAL_FIELDS = 100
+_SPARSE_SEGMENT_BYTES = 64
 _MOST_NAMED = 5
 _ENCRYPTED = 0x1
 """The flag of a zip entry that is protected by a password."""
@@ -28,18 +33,53 @@ class _Entry(NamedTuple):
     open: Callable[[], IO[bytes]]
 
 
+class _IndexReader:
+    """Wraps an archive, and raises an error if more than `LARGEST_INDEX` bytes are read before `end_index` is called."""
+
+    def __init__(self, source: BinaryIO) -> None:
+        self._source = source
+        self._left: int | None = LARGEST_INDEX
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._source, name)
+
+    def read(self, size: int = -1) -> bytes:
+        if self._left is None:
+            return self._source.read(size)
+        data = self._source.read(size if 0 <= size <= self._left else self._left + 1)
+        self.spend(len(data))
+        return data
+
+    def spend(self, size: int) -> None:
+        assert self._left is not None
+        self._left -= size
+        if self._left < 0:
+            raise _IndexTooLargeError(f"its list of files is larger than {LARGEST_INDEX >> 20} MiB")
+
+    def end_index(self) -> None:
+        self._left = None
+
+
+class _IndexTooLargeError(RuntimeError):
+    """One of `compression.DAMAGE` that `tarfile` and `zipfile` do not catch."""
+
+
 def snapshot_pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
     """The bytes of the only snapshot in an archive.
 
     Raises `NoSnapshot` if the archive has no snapshot or several, `DECRYPTION_FAILED` for a zip with a password, and one of
     `compression.DAMAGE`.
     """
+    reader = _IndexReader(source)
     if kind == ZIP:
-        with zipfile.ZipFile(source) as archive:
+        with zipfile.ZipFile(cast(BinaryIO, reader)) as archive:
+            reader.end_index()
             yield from _chosen(_zip_entries(archive, where), where)
         return
-    with tarfile.open(fileobj=source, mode="r:") as archive_of_files:
-        yield from _chosen(_tar_entries(archive_of_files), where)
+    with tarfile.open(fileobj=cast(BinaryIO, reader), mode="r:") as archive_of_files:
+        entries = list(islice(_tar_entries(archive_of_files, reader), MOST_ENTRIES))
+        reader.end_index()
+        yield from _chosen(iter(entries), where)
 
 
 def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
@@ -61,13 +101,16 @@ def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
         yield _Entry(member.filename, partial(archive.open, member))
 
 
-def _tar_entries(archive: tarfile.TarFile) -> Iterator[_Entry]:
+def _tar_entries(archive: tarfile.TarFile, reader: _IndexReader) -> Iterator[_Entry]:
     def opened(member: tarfile.TarInfo) -> IO[bytes]:
         file = archive.extractfile(member)
         assert file is not None  # a regular file has content
         return file
 
     for entry in archive:
+        if len(archive.pax_headers) > _MOST_GLOBAL_FIELDS:  # each entry gets a copy of them
+            raise _IndexTooLargeError(f"its global header has more than {_MOST_GLOBAL_FIELDS} fields")
+        reader.spend(_SPARSE_SEGMENT_BYTES * len(entry.sparse or ()))
         if entry.isfile():
             yield _Entry(entry.name, partial(opened, entry))
 

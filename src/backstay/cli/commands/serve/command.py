@@ -31,7 +31,7 @@ from backstay.runtime import native
 from backstay.server.settings import Notice, Resolved, ServerSettings, gather, resolve
 from backstay.telemetry.log import FIELDS, fields
 
-_LARGEST_FILE = 4 << 20
+LARGEST_FILE = 4 << 20
 _DAMAGE = (errors.FORMAT_INVALID, errors.LOG_INVALID, errors.DIRECTORY_INCONSISTENT)
 
 _log = logging.getLogger(__name__)
@@ -228,14 +228,14 @@ def _described(settings: ServerSettings, source: str | None) -> Any:
 def _read_file(path: str) -> bytes:
     try:
         with Path(path).open("rb") as file:
-            content = file.read(_LARGEST_FILE + 1)
+            content = file.read(LARGEST_FILE + 1)
     except OSError as problem:
         kind = errors.SOURCE_NOT_FOUND if isinstance(problem, FileNotFoundError) else errors.SOURCE_UNREADABLE
         why = problem.strerror or str(problem)
         step = "specify a YAML file with etcd's settings that this user can read, or leave out --config-file"
         raise kind.error(f"the --config-file `{path}` cannot be read", where=path, why=why, next_step=step) from problem
-    if len(content) > _LARGEST_FILE:
+    if len(content) > LARGEST_FILE:
         raise errors.SETTING_INVALID.error(
-            f"the --config-file `{path}` is larger than {_LARGEST_FILE >> 20} MiB", where=path
+            f"the --config-file `{path}` is larger than {LARGEST_FILE >> 20} MiB", where=path
         )
     return content

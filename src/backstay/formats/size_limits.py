@@ -1,0 +1,47 @@
+"""Limits on the size of decoded JSON values. Values are counted because each takes far more memory than its text."""
+
+from __future__ import annotations
+
+import re
+from itertools import islice
+from typing import Any
+
+MOST_VALUES = 1_000_000
+MAX_DEPTH = 200
+"""Schemas of CRDs are the deepest real objects, with some dozens of levels. The limit lets callers recurse safely."""
+_BYTES_PER_VALUE = 8
+_NEXT_VALUE = re.compile(rb'(?:[^",\[{]++|"(?:[^"\\]++|\\.?)*+"?)*+(?:[,\[{]|\Z)', re.DOTALL)
+"""Matches up to the next comma or opening bracket outside a string."""
+
+
+def has_too_many_values(json_text: bytes) -> bool:
+    """Check whether a JSON text has more than `MOST_VALUES` values, without decoding it."""
+    if len(json_text) <= MOST_VALUES or sum(map(json_text.count, (b",", b"[", b"{"))) <= MOST_VALUES:
+        return False
+    return any(islice(_NEXT_VALUE.finditer(json_text), MOST_VALUES, None))
+
+
+class SizeBudget:
+    """The total size that `subject` may have. Each value counts as its text plus a few bytes, every time it is repeated."""
+
+    def __init__(self, limit_bytes: int, subject: str) -> None:
+        self._limit_bytes = limit_bytes
+        self._left = limit_bytes
+        self._subject = subject
+
+    def spend(self, value: Any, depth: int = 0) -> None:
+        """Count `value`, which is nested `depth` levels deep. Raises `ValueError` if it is too large or too deep."""
+        if depth > MAX_DEPTH:
+            raise ValueError(f"{self._subject} would be nested more than {MAX_DEPTH} levels deep")
+        self._left -= _BYTES_PER_VALUE + (len(value.encode("utf-8", "replace")) if isinstance(value, str) else 0)
+        if self._left < 0:
+            raise ValueError(f"{self._subject} would exceed the limit of {self._limit_bytes >> 20} MiB")
+        if isinstance(value, dict):
+            for name, element in value.items():
+                self.spend(name, depth)
+                self.spend(element, depth + 1)
+        elif isinstance(value, list | tuple):
+            for element in value:
+                self.spend(element, depth + isinstance(value, list))
+        elif isinstance(value, int):
+            self._left -= value.bit_length() // 3

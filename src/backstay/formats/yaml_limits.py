@@ -1,0 +1,86 @@
+"""Checks the size of YAML before it is loaded. Aliases count with everything they repeat: eleven lines can stand for gigabytes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+import yaml
+
+from backstay.formats.size_limits import MAX_DEPTH
+
+MOST_VALUES = 500_000
+MOST_VALUES_IN_PYTHON = 200_000
+"""The limit for files that PyYAML's own parser reads, which needs more time and memory than libyaml."""
+LARGEST_EXPANSION = 8 << 20
+"""The number of bytes that all aliases together may repeat."""
+
+
+@dataclass(slots=True)
+class _Size:
+    values: int = 0
+    text_bytes: int = 0
+    depth: int = 0
+
+
+class _Counter:
+    """Adds up the events of a parser. Only the sizes of anchors and of unfinished collections are kept."""
+
+    def __init__(self, most_values: int) -> None:
+        self._most_values = most_values
+        self._total = _Size()
+        self._repeated_bytes = 0
+        self._anchors: dict[str, _Size | None] = {}
+        self._open: list[tuple[str | None, _Size]] = []
+        """Each unfinished collection: its anchor, the totals at its start, and the depth of its content so far."""
+
+    def count(self, event: Any) -> None:
+        if isinstance(event, yaml.ScalarEvent):
+            size = _Size(1, len(event.value.encode("utf-8", "replace")))
+            self._add(size)
+            self._define(event.anchor, size)
+        elif isinstance(event, yaml.AliasEvent):
+            self._repeat(event.anchor)
+        elif isinstance(event, yaml.CollectionStartEvent):
+            start = _Size(self._total.values, self._total.text_bytes)
+            self._add(_Size(1, 0, 1))
+            self._define(event.anchor, None)
+            self._open.append((event.anchor, start))
+        elif isinstance(event, yaml.CollectionEndEvent):
+            anchor, start = self._open.pop()
+            size = _Size(self._total.values - start.values, self._total.text_bytes - start.text_bytes, start.depth + 1)
+            self._add(_Size(depth=size.depth))
+            self._define(anchor, size)
+
+    def _define(self, anchor: str | None, size: _Size | None) -> None:
+        if anchor is not None:
+            self._anchors[anchor] = size
+
+    def _repeat(self, anchor: str) -> None:
+        size = self._anchors.get(anchor, _Size(1))  # the loader reports an unknown anchor
+        if size is None:
+            raise ValueError("the YAML contains itself through an alias")
+        self._repeated_bytes += size.text_bytes
+        if self._repeated_bytes > LARGEST_EXPANSION:
+            raise ValueError(f"the aliases of the YAML expand to more than {LARGEST_EXPANSION >> 20} MiB")
+        self._add(size)
+
+    def _add(self, size: _Size) -> None:
+        self._total.values += size.values
+        self._total.text_bytes += size.text_bytes
+        if self._total.values > self._most_values:
+            raise ValueError(f"with its aliases, the YAML has more than {self._most_values:,} values")
+        if len(self._open) + size.depth > MAX_DEPTH:
+            raise ValueError(f"the YAML is nested too deeply: it has more than {MAX_DEPTH} levels")
+        if self._open:
+            _, parent = self._open[-1]
+            parent.depth = max(parent.depth, size.depth)
+
+
+def require_bounded(text: str, loader: type[Any], *, only_first: bool = False) -> None:
+    """Raise `ValueError` if the documents in `text` exceed a limit together. Also raises the syntax errors of `loader`."""
+    counter = _Counter(MOST_VALUES_IN_PYTHON if issubclass(loader, yaml.parser.Parser) else MOST_VALUES)
+    for event in yaml.parse(text, loader):
+        counter.count(event)
+        if only_first and isinstance(event, yaml.DocumentEndEvent):
+            return
