@@ -16,7 +16,8 @@ A = "YQ=="
 
 @pytest.mark.extended
 def test_every_answer_over_http_is_etcds(newest_peer: Peer, start_etcd: StartEtcd, start_backstay: StartEtcd) -> None:
-    etcd, backstay = start_etcd(newest_peer), start_backstay(newest_peer)
+    etcd = start_etcd(newest_peer)
+    backstay = start_backstay(newest_peer, extra_args=["--cors=*"])  # etcd's default
     different = []
     for request in SCRIPT:
         expected, answered = ask(etcd.http_port, request), ask(backstay.http_port, request)
@@ -31,7 +32,6 @@ MISDIRECTED = 421
 VISITS = (
     {"Host": "good.example", "Origin": "http://a.example:80"},
     {"Host": "good.example:2379", "Origin": "http://b.example:8080"},
-    {"Host": "good.example", "Origin": "http://c.example"},
     {"Host": "good.example"},
     {"Host": "127.0.0.1:1"},
     {"Host": "bad.example", "Origin": "http://a.example:80"},

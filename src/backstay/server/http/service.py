@@ -29,6 +29,7 @@ ANYBODY = frozenset({"*"})
 _COMMON_NAME_IGNORED = (
     "CommonName of client sending a request against gateway will be ignored and not used as expected\n"
 )
+_FOREIGN_ORIGIN = "requests from web pages are rejected unless --cors lists their origin\n"
 
 Answer = Callable[[Request], Awaitable[Response]]
 
@@ -37,10 +38,10 @@ Answer = Callable[[Request], Awaitable[Response]]
 class HttpOptions:
     """The options of HTTP. `*` stands for any value.
 
-    `origins` are the origins of the web pages that may read answers (CORS). `hosts` are the Host headers that plain HTTP accepts.
+    `origins` are the origins of the web pages that may send requests (CORS). `hosts` are the Host headers that plain HTTP accepts.
     """
 
-    origins: frozenset[str] = ANYBODY
+    origins: frozenset[str] = frozenset()
     hosts: frozenset[str] = ANYBODY
     has_gateway: bool = True
 
@@ -141,6 +142,10 @@ class HttpService:
         return Response(HTTPStatus.OK, JSON, body.encode())
 
     def _refusal(self, request: Request, connection: _Connection) -> Response | None:
+        # Omitting the CORS headers, as etcd does, would still let a web page write to the store.
+        origin = request.headers.get("origin")
+        if origin is not None and self._options.origins.isdisjoint(("*", origin)):
+            return text(HTTPStatus.FORBIDDEN, _FOREIGN_ORIGIN)
         if not connection.is_secure:
             host = _host(request.headers.get("host", ""))
             if "*" not in self._options.hosts and host not in self._options.hosts:

@@ -188,7 +188,7 @@ _SECURITY = (
     Flag("self-signed-cert-validity", _NUMBER, "1", "Years that a certificate of --auto-tls is valid."),
     Flag("peer-crl-file", _TEXT, "", "Revoked certificates of peers.", _ACCEPTED, _NO_PEERS),
     Flag("cipher-suites", _WORDS, "", "The only cipher suites for TLS 1.2."),
-    Flag("cors", _WORDS, "*", "Origins of web pages that may use the HTTP API."),
+    Flag("cors", _WORDS, "", "Origins of web pages that may use the HTTP API; * for all. Other origins are rejected."),
     Flag("host-whitelist", _WORDS, "*", "Host names for which plain HTTP is answered."),
     Flag("tls-min-version", _TEXT, "TLS1.2", "The oldest supported TLS version.", choices=("TLS1.2", "TLS1.3")),
     Flag("tls-max-version", _TEXT, "", "The newest supported TLS version.", choices=("", "TLS1.2", "TLS1.3")),

@@ -86,7 +86,7 @@ def resolve(given: Mapping[str, Given]) -> Resolved:
         auto_compaction=_auto_compaction(texts),
         **_auth(texts, notices),
         serves_gateway=texts.switch("enable-grpc-gateway"),
-        cors_origins=texts.words("cors") or ("*",),
+        cors_origins=texts.words("cors"),
         host_names=texts.words("host-whitelist") or ("*",),
         log=LogSettings(
             LogLevel(texts.text("log-level")),

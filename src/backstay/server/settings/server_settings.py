@@ -112,7 +112,7 @@ class ServerSettings:
     auth_token_seconds: int = 300
     bcrypt_cost: int = 10
     serves_gateway: bool = True
-    cors_origins: tuple[str, ...] = ("*",)
+    cors_origins: tuple[str, ...] = ()
     host_names: tuple[str, ...] = ("*",)
     """The Host headers that plain HTTP accepts; `*` means any."""
     log: LogSettings = field(default_factory=LogSettings)

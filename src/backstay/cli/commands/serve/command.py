@@ -22,6 +22,7 @@ from backstay.cli.command_groups import command_of
 from backstay.cli.commands.serve.encryption import StoreEncryption
 from backstay.cli.commands.serve.flags import ServeCommand, given_flags
 from backstay.cli.commands.serve.from_backup import ServedBackup
+from backstay.cli.commands.serve.private_socket import connection_help, private_url
 from backstay.cli.options.packed_snapshots import adopt_log_option
 from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import Format, dry_run_option, output_options
@@ -29,9 +30,11 @@ from backstay.errors.suggest import advice
 from backstay.resolve.repositories import Access
 from backstay.runtime import native
 from backstay.server.settings import Notice, Resolved, ServerSettings, gather, resolve
+from backstay.server.settings.flag_types import Given
 from backstay.telemetry.log import FIELDS, fields
 
 LARGEST_FILE = 4 << 20
+_LISTEN = "listen-client-urls"
 _DAMAGE = (errors.FORMAT_INVALID, errors.LOG_INVALID, errors.DIRECTORY_INCONSISTENT)
 
 _log = logging.getLogger(__name__)
@@ -112,7 +115,8 @@ def command(
     single member. Clients see etcd 3.7.3.
 
     With --from, the server is read-only. A backup of a repository is first rebuilt and verified, in a temporary file that
-    disappears when the server ends.
+    disappears when the server ends. Unless you specify --listen-client-urls, it listens on a unix socket that only you can open,
+    and prints how to connect.
 
     With --encryption-config, values are encrypted on disk, in backups and in snapshots; clients notice nothing.
 
@@ -143,6 +147,11 @@ def command(
     backup = None if source is None else ServedBackup(source, at, at_revision, access, scratch, cluster, adopt_log)
     environment = invocation.current().environment
     given, notices = gather(flags, environment, _read_file)
+    greeting = ""
+    if backup is not None and _LISTEN not in given and not print_systemd_unit:
+        url = private_url()
+        given[_LISTEN] = Given(url, "--from")
+        greeting = connection_help(url)
     resolved = resolve(given)
     resolved = Resolved(resolved.settings, (*notices, *resolved.notices))
     if print_systemd_unit:
@@ -164,7 +173,7 @@ def command(
         show_plan(resolved, source, output)
     else:
         try:
-            _serve(resolved, backup, encryption)
+            _serve(resolved, backup, encryption, greeting)
         except errors.BackstayError as problem:
             if backup is None and problem.kind in _DAMAGE:
                 problem.next_step = advice(
@@ -173,7 +182,7 @@ def command(
             raise
 
 
-def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEncryption | None) -> None:
+def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEncryption | None, greeting: str) -> None:
     gc.disable()  # imported modules and loaded data stay for ever, so garbage collection of them would waste time
     try:
         from backstay.cli.commands.serve.log import http2_debugging, logging_to, still
@@ -199,7 +208,7 @@ def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEnc
                 gc.freeze()
                 gc.enable()
                 reload_keys = partial(encryption.change_keys, opened) if encryption else None
-                event_loop.run(serve(opened, environment, reload_keys))
+                event_loop.run(serve(opened, environment, reload_keys, greeting))
             finally:
                 opened.close()
     finally:

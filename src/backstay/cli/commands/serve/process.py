@@ -17,6 +17,8 @@ import sys
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Protocol
 
+import click
+
 from backstay.errors import BackstayError
 from backstay.runtime.malloc import SERVER_KEPT_BYTES, keep_small_blocks
 from backstay.server import sd_notify
@@ -67,9 +69,15 @@ class Served(Protocol):
 
 
 async def serve(
-    served: Served, environment: Mapping[str, str], reload_keys: Callable[[], Coroutine[None, None, None]] | None = None
+    served: Served,
+    environment: Mapping[str, str],
+    reload_keys: Callable[[], Coroutine[None, None, None]] | None = None,
+    greeting: str = "",
 ) -> None:
-    """Serve until a signal arrives. Raises the error of the store if the store cannot continue."""
+    """Serve until a signal arrives, and print `greeting` once clients can connect.
+
+    Raises the error of the store if the store cannot continue.
+    """
     loop = asyncio.get_running_loop()
     told = asyncio.Event()
     signals: list[signal.Signals] = []
@@ -94,6 +102,8 @@ async def serve(
     try:
         await served.start()
         _announce(served, environment)
+        if greeting:
+            click.echo(greeting)
         over, ended = asyncio.ensure_future(served.wait()), asyncio.ensure_future(told.wait())
         await asyncio.wait((over, ended), return_when=asyncio.FIRST_COMPLETED)
         ended.cancel()
