@@ -61,6 +61,7 @@ class Running:
         assert process.stdout is not None
         told = json.loads(process.stdout.readline())
         self._process, self._port, self._cookie = process, told["port"], ""
+        self._host = told["url"].split("/")[2]
         self._peak = 0
         self.start = Line("", time.perf_counter() - begun, processor_seconds(process.pid), 0, 0, None)
         threading.Thread(target=self._watch_memory, daemon=True).start()
@@ -83,7 +84,7 @@ class Running:
     def _load(self, target: str, *, follows: bool) -> str:
         while True:
             with closing(http.client.HTTPConnection("127.0.0.1", self._port, timeout=_SECONDS)) as connection:
-                connection.request("GET", target, headers={"Cookie": self._cookie})
+                connection.request("GET", target, headers={"Host": self._host, "Cookie": self._cookie})
                 answer = connection.getresponse()
                 body = answer.read().decode()
             self._cookie = (answer.getheader("Set-Cookie") or self._cookie).partition(";")[0]

@@ -298,7 +298,10 @@ def demo(directory: Path) -> Iterator[tuple[str, str]]:
     (directory / "backup.db").write_bytes(read_snapshot("before"))
     words = ("console", "backup.db", "--no-browser", "--port", "0", "--quiet")
     _, said = on_a_terminal(*words, environment=environment, directory=directory, until="stops the console.\r\n")
-    said = re.sub(r"\d{5}", "#####", re.sub(r"(?<=token=)\S+", "TOKEN", re.sub(r"(?<=op@)\S+", "cp1", said)))
+    said = re.sub(
+        r"(?<=:)\d{5}|\d{5}(?=:)", "#####", re.sub(r"(?<=token=)\S+", "TOKEN", re.sub(r"(?<=op@)\S+", "cp1", said))
+    )
+    said = re.sub(r"\S{16}(?=\.localhost)", "NAME", said)
     yield "console", f"$ backstay console backup.db --no-browser\n{said}"
 
 

@@ -3,6 +3,9 @@
     GET /?token=kX3...      the link works once: it sets the cookie, and leads to the same address without the token
     GET /shop               with the cookie: the page; without it: 403 and one sentence
 
+Browsers send a cookie to every port of a host. The cookie is therefore set only for a random name below `localhost`, which other
+local servers do not know.
+
 The host is checked because another site could let its own name point to 127.0.0.1 (DNS rebinding). If the visitor follows a link
 on another site, the browser does not send the cookie (`SameSite=Strict`). The visitor then gets a page with a button that opens
 the same address.
@@ -21,7 +24,7 @@ from backstay.server.http.messages import TEXT, Headers, Request, Response
 
 COOKIE = "backstay-console"
 TOKEN = "token"
-_HOST = re.compile(r"(?:127\.0\.0\.1|localhost|\[::1\])(?::[0-9]{1,5})?", re.IGNORECASE)
+_HOST = re.compile(r"(?P<name>127\.0\.0\.1|(?:[a-z0-9-]+\.)?localhost|\[::1\])(?P<port>:[0-9]{1,5})?", re.IGNORECASE)
 _OTHER_HOST = (
     b"The console answers only to 127.0.0.1 and localhost. To open it on another computer, forward its port there: "
     b"ssh -N -L 23790:127.0.0.1:23790 USER@HOST, or kubectl port-forward POD 23790\n"
@@ -57,8 +60,7 @@ class Guard:
         self.token = secrets.token_urlsafe(24)
         self._renewed = renewed
         self._secret = secrets.token_urlsafe(32)
-        self._cookie = f"{COOKIE}-{secrets.token_hex(4)}"
-        """Its name. Browsers send a cookie to every port of a host, so two consoles must not use the same name."""
+        self.host_name = f"{secrets.token_hex(8)}.localhost"
 
     def refusal(self, request: Request) -> Response | None:
         """The error for a request with a wrong host or method; None if both are right."""
@@ -76,17 +78,31 @@ class Guard:
             return None
         target = ("Location", without(request, TOKEN))
         if request.method == "GET" and secrets.compare_digest(given[-1].encode(), self.token.encode()):
+            if _host_of(request)["name"].lower() != self.host_name:
+                return self.invitation(request)
             self.token = secrets.token_urlsafe(24)
             self._renewed(self.token)
-            cookie = f"{self._cookie}={self._secret}; Path=/; HttpOnly; SameSite=Strict"
+            cookie = f"{COOKIE}={self._secret}; Path=/; HttpOnly; SameSite=Strict"
             return Response(HTTPStatus.SEE_OTHER, (target, ("Set-Cookie", cookie)), b"")
         return Response(HTTPStatus.SEE_OTHER, (target,), b"") if self.visitor(request) is Visitor.KNOWN else None
+
+    def invitation(self, request: Request) -> Response:
+        """Redirect to the same page with the current token, under the console's own name. A tunnel may have changed the port."""
+        page = without(request, TOKEN)
+        link = f"http://{self.host_name}{_host_of(request)['port'] or ''}{page}{'&' if '?' in page else '?'}{TOKEN}={self.token}"
+        return Response(HTTPStatus.SEE_OTHER, (("Location", link),), b"")
 
     def visitor(self, request: Request) -> Visitor:
         """The sender of the request."""
         for part in request.headers.get("cookie", "").split(";"):
             name, _, value = part.strip().partition("=")
-            if name == self._cookie and secrets.compare_digest(value.encode(), self._secret.encode()):
+            if name == COOKIE and secrets.compare_digest(value.encode(), self._secret.encode()):
                 return Visitor.KNOWN
         site = request.headers.get("sec-fetch-site", "")
         return Visitor.FROM_ELSEWHERE if site in ("cross-site", "same-site") else Visitor.STRANGER
+
+
+def _host_of(request: Request) -> re.Match[str]:
+    host = _HOST.fullmatch(request.headers["host"])
+    assert host is not None  # `Guard.refusal` has checked it
+    return host

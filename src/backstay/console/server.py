@@ -14,7 +14,7 @@ import re
 import socket
 import sys
 from asyncio.subprocess import Process
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from http import HTTPStatus
@@ -23,6 +23,7 @@ from backstay import errors
 from backstay.console.access_control import SAFETY, TOKEN, Guard, Visitor
 from backstay.console.pages import clusters, page_of
 from backstay.console.pages.error import page as problem_page
+from backstay.console.peer_user import peer_uid
 from backstay.console.request_context import RedirectRequired, Visit
 from backstay.console.responses import Answer, Output, Page, Redirect
 from backstay.console.site import Dataset, Site
@@ -84,6 +85,8 @@ class Console:
 
     def __init__(self, site: Site, renewed: Callable[[str], None], environment: Mapping[str, str]) -> None:
         self.guard = Guard(renewed)
+        self.browser_users: Collection[int] = ()
+        """The user IDs whose next request is let in without a link. A link in a browser's arguments would be visible to all."""
         self._site, self._cache = site, StateCache(site)
         self.environment = environment
         self._numbers = itertools.count(1)
@@ -144,6 +147,10 @@ class Console:
             exchange.respond(_safe(refusal))
             return
         visitor = self.guard.visitor(request)
+        if visitor is Visitor.STRANGER and self._is_expected_browser(request):
+            self.browser_users = ()
+            exchange.respond(_safe(self.guard.invitation(request)))
+            return
         if visitor is not Visitor.KNOWN:
             values = {"is_from_elsewhere": visitor is Visitor.FROM_ELSEWHERE}
             exchange.respond(_page(Page("door.html", values, HTTPStatus.FORBIDDEN)))
@@ -156,6 +163,13 @@ class Console:
         else:
             with typed_in(self._site.shell):
                 exchange.respond(_page(answer))
+
+    def _is_expected_browser(self, request: Request) -> bool:
+        if not self.browser_users:
+            return False
+        transports = (transport for transport, conn in self._connections.items() if conn is request.conn)
+        users = (peer_uid(one.get_extra_info("peername"), one.get_extra_info("sockname")) for one in transports)
+        return any(user in self.browser_users for user in users)
 
     async def _answer(self, request: Request) -> Answer:
         """The requested page. If it is not ready after `PATIENCE_SECONDS`, a page that repeats the request."""

@@ -40,7 +40,7 @@ class ConsoleClient:
 
     def __init__(self, console: Console, port: int, links: list[str]) -> None:
         self.console, self.port, self.links = console, port, links
-        self.base = f"http://127.0.0.1:{port}"
+        self.base = f"http://{console.guard.host_name}:{port}"
         self.cookie = ""
         self.enter()
 
@@ -58,6 +58,7 @@ class ConsoleClient:
     def get(self, target: str, *, cookie: bool = True, method: str = "GET", **headers: str) -> Answer:
         """One request. Pages that are still being computed are asked for again."""
         given = {name.replace("_", "-"): value for name, value in headers.items()}
+        given.setdefault("Host", self.base.removeprefix("http://"))
         if cookie:
             given["Cookie"] = self.cookie
         while True:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -56,15 +57,36 @@ def test_a_link_works_once_and_the_terminal_shows_the_next(console: ConsoleClien
     assert console.get(f"/settings.db/keys?token={before[-1]}").headers["Location"] == "/settings.db/keys"
 
 
-def test_two_consoles_can_be_open_in_one_browser(console: ConsoleClient, tmp_path: Path) -> None:
-    """A browser keeps one jar for all ports of a host, so the second console must not replace the cookie of the first."""
+def test_each_console_has_its_own_host_name_for_its_cookie(console: ConsoleClient, tmp_path: Path) -> None:
     cluster = Cluster()
     cluster.put(b"/other", b"1")
     with served(site_of(cluster.file(tmp_path / "other.db"), tmp_path / "state")) as other:
-        jar = dict(each.partition("=")[::2] for each in (console.cookie, other.cookie))
-        together = "; ".join(f"{name}={value}" for name, value in jar.items())
-        assert console.get("/settings.db/keys", cookie=False, Cookie=together).status == 200
-        assert other.get("/other.db/keys", cookie=False, Cookie=together).status == 200
+        names = {one.console.guard.host_name for one in (console, other)}
+        assert len(names) == 2
+        assert all(re.fullmatch(r"[0-9a-f]{16}\.localhost", name) for name in names)
+        assert other.get("/other.db/keys", cookie=False, Cookie=console.cookie).status == 403
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1:8080", "localhost:8080", "other.localhost:8080"])
+def test_the_cookie_is_never_set_for_a_name_that_other_servers_share(host: str, console: ConsoleClient) -> None:
+    token = console.links[-1]
+    name = console.console.guard.host_name
+    answer = console.get(f"/settings.db/keys?prefix=/a/&token={token}", cookie=False, Host=host)
+    assert "Set-Cookie" not in answer.headers
+    assert answer.headers["Location"] == f"http://{name}:8080/settings.db/keys?prefix=/a/&token={token}"
+    stranger = console.get("/settings.db/keys?token=guess", cookie=False, Host=host)
+    assert stranger.status == 403
+    assert name not in str(stranger)
+
+
+def test_only_the_owners_browser_gets_in_without_a_link_and_only_once(console: ConsoleClient) -> None:
+    console.console.browser_users = {os.geteuid() + 1}
+    assert console.get("/settings.db/keys", cookie=False, Host="127.0.0.1").status == 403
+    console.console.browser_users = {os.geteuid()}
+    assert console.get("/", cookie=False, Host="127.0.0.1", Sec_Fetch_Site="cross-site").status == 403
+    invited = console.get("/settings.db/keys", cookie=False, Host="127.0.0.1")
+    assert invited.headers["Location"].endswith(f".localhost/settings.db/keys?token={console.links[-1]}")
+    assert console.get("/settings.db/keys", cookie=False, Host="127.0.0.1").status == 403
 
 
 def test_a_head_request_does_not_use_the_link_up(console: ConsoleClient) -> None:

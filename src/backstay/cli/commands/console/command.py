@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import os
 import signal
 from collections.abc import Mapping
 from dataclasses import replace
@@ -101,7 +102,7 @@ async def _serve(
     found = 0
 
     def address(token: str) -> str:
-        return f"http://127.0.0.1:{found}/{page}{'&' if '?' in page else '?'}token={quote(token)}"
+        return f"http://{console.guard.host_name}:{found}/{page}{'&' if '?' in page else '?'}token={quote(token)}"
 
     def renewed(token: str) -> None:
         call.reporting.note(
@@ -123,7 +124,8 @@ async def _serve(
         if opens and has_display and not is_remote:
             import webbrowser
 
-            await asyncio.to_thread(webbrowser.open, url)
+            console.browser_users = {os.geteuid(), int(call.environment.get("SUDO_UID") or os.geteuid())}
+            await asyncio.to_thread(webbrowser.open, f"http://127.0.0.1:{found}/{page}")
         console.prepare()
         await _until_interrupted()
     finally:
