@@ -20,6 +20,9 @@ image:
 #         repositories: [far]
 #         maintain: true      # also run a drill each day, and delete expired backups
 #
+# A webhook URL must not be in the ConfigMap. Write `alert: file:/run/secrets/backstay-alerts/alert-1`, and put the URL into the
+# key alert-1 of the Secret backstay-CLUSTER-alerts. The chart replaces a URL in `alert` with such a reference.
+#
 # Or the file itself: helm install ... --set-file configuration=backstay.toml
 configuration:
 

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
+from backstay.config.parser import load
 from backstay.remote.hosts import connect
 from backstay.remote.recovery.new_backups import start_new_backups
 from backstay.remote.ssh import Caller
@@ -119,3 +120,23 @@ def test_status_asks_each_host_and_tells_a_new_one_how_to_get_its_timer(laptop: 
     assert "backstay deploy systemd --hosts cp1,cp2 --start" in laptop.run("status").stdout
     laptop.json(*DEPLOY)
     assert laptop.run("status").returncode == 0
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("is_inline", [True, False])
+def test_each_host_gets_the_webhook_in_a_private_file(is_inline: bool, laptop: Laptop, tmp_path: Path) -> None:
+    hook = "http://127.0.0.1:1/canary"
+    local = laptop.home / "hook.secret"
+    file = laptop.home / "backstay.toml"
+    file.write_text(f'alert = "{hook if is_inline else f"file:{local}"}"\n{file.read_text()}')
+    if not is_inline:
+        assert str(local) in laptop.error(*DEPLOY)["where"]
+        local.write_text(hook)
+    assert "canary" not in str(laptop.json(*DEPLOY))
+    assert "canary" not in file.read_text()
+    for host in ("cp1", "cp2"):
+        (reference,) = load(tmp_path / host / "etc/backstay/backstay.toml").receivers
+        assert Path(reference.removeprefix("file:")).read_text().strip() == hook
+    assert not [
+        one for one in tmp_path.glob("cp?/etc/backstay/*") if "canary" in one.read_text() and one.stat().st_mode & 0o77
+    ]

@@ -83,6 +83,15 @@ tier = "own"
 maintain = true
 repositories = ["near"]
 """
+RECEIVERS = [
+    "ops@example.org",
+    "ntfy+https://push.example/canary?a=1&b=2",
+    "/bin/page",
+    "/bin/page --token canary",
+    "file:/run/secrets/backstay-alerts/chat",
+    "file:/run/secrets/backstay-files/hook",
+]
+ALERTS = f"alert = {json.dumps(RECEIVERS)}\n"
 SERVICE_SECRETS = {
     "password": "etcd/etcd-root-password",
     "cacert": "ca/ca.crt",
@@ -130,6 +139,8 @@ CASES: dict[str, tuple[str, list[str], dict[str, Any]]] = {
         [*SERVICE_WORDS, "--openshift", "--tolerate", "dedicated", "--node", "n"],
         {"secrets": SERVICE_SECRETS, "service": {"backupsClaim": "nfs"}, "openshift": True, "tolerate": ["dedicated"], "node": "n"},
     ),
+    "alerts": (ALERTS + KUBEADM, [], {}),
+    "alerts of a service": (ALERTS + SERVICE, SERVICE_WORDS, {"secrets": SERVICE_SECRETS, "service": {"backupsClaim": "nfs"}}),
     "word": (KUBEADM, ["--schedule", "@hourly"], {"schedule": "@hourly"}),
     "openshift": (
         KUBEADM,
@@ -286,7 +297,7 @@ def test_the_schema_is_generated_from_the_settings() -> None:
 
 def test_the_chart_takes_the_other_forms_of_a_value_too(package: Path) -> None:
     written = tomllib.loads(KUBEADM)
-    written["alert"] = ["https://one.example/hook", "ops@example.org"]
+    written["alert"] = ["one@example.org", "ops@example.org"]
     written["tiers"] = {
         "words": {"like": "production", "keep": "30 days", "rto": "1h30m", "archive": "weekly"},
         "rules": {"like": "production", "keep": ["1h:2d", "1d:30d"], "rto": "PT15M"},
@@ -312,3 +323,30 @@ def test_pods_that_would_lack_a_certificate_are_refused(package: Path, tmp_path:
     assert "would lack /tls/ca.pem" in done.stderr
     (tmp_path / "backstay.toml").write_text(SERVICE)
     assert run(["deploy", "cronjob", "--config", str(tmp_path / "backstay.toml"), "--backups-claim", "nfs"], {}) == 2
+
+
+@pytest.mark.parametrize(
+    "configuration",
+    [
+        tomllib.loads(ALERTS + KUBEADM),
+        tomllib.loads(KUBEADM) | {"alert": RECEIVERS[1]},
+        f"alert = '{RECEIVERS[1]}'\n{KUBEADM}",
+    ],
+)
+def test_no_object_contains_a_webhook_url(configuration: Any, package: Path) -> None:
+    found = objects(package, {"configuration": configuration})
+    assert "canary" not in json.dumps(found)
+    assert "file:/run/secrets/backstay-alerts/alert-" in found["ConfigMap/backstay-payments"]["data"]["backstay.toml"]
+
+
+@pytest.mark.parametrize(
+    ("alert", "options"),
+    [(r'"https://push.example/\u0063anary"', ()), ('"https://push.example/canary"', ("--is-upgrade",))],
+)
+def test_the_chart_fails_rather_than_leak_a_webhook_url_or_silently_end_the_alerts(
+    alert: str, options: tuple[str, ...], package: Path
+) -> None:
+    done = helm(package, {"configuration": f"alert = {alert}\n{KUBEADM}"}, *options)
+    assert done.returncode
+    assert "kubectl create secret generic backstay-payments-alerts -n default --from-literal=alert-1=..." in done.stderr
+    assert "anary" not in done.stdout + done.stderr

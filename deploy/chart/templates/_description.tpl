@@ -12,8 +12,54 @@ Each definition returns JSON.
 {{- toJson $configuration -}}
 {{- end -}}
 
-{{/* backstay.toml. JSON's strings, numbers, booleans and lists mean the same in TOML. */}}
+{{/*
+The alert receivers that must not be in the ConfigMap, as src/backstay/backups/deploy/alert_secret.py selects them: the original
+value behind each key of the Secret.
+*/}}
+{{- define "backstay.alertKeys" -}}
+{{- $alert := (include "backstay.configuration" . | fromJson).alert | default list -}}
+{{- $keys := dict -}}
+{{- range $index, $receiver := ternary $alert (list $alert) (kindIs "slice" $alert) -}}
+  {{- $value := trim $receiver -}}
+  {{- if regexMatch "^file:/run/secrets/backstay-alerts/[^/]+$" $value -}}
+    {{- $_ := set $keys (base $value) $receiver -}}
+  {{- else if and (regexMatch "^(([a-z]+\\+)?https?://|/\\S*\\s|file:)" $value) (not (hasPrefix "file:/run/secrets/" $value)) -}}
+    {{- $_ := set $keys (printf "alert-%d" (add1 $index)) $receiver -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $keys -}}
+{{- end -}}
+
+{{/* The command that creates the Secret with the alert receivers, without their values. */}}
+{{- define "backstay.createAlertSecret" -}}
+kubectl create secret generic {{ (include "backstay.description" . | fromJson).name }}-alerts -n {{ .Release.Namespace }}
+{{- range $key, $receiver := include "backstay.alertKeys" . | fromJson }} --from-literal={{ $key }}=...{{ end -}}
+{{- end -}}
+
+{{/* backstay.toml, with a reference to the Secret in place of each secret alert receiver. */}}
 {{- define "backstay.toml" -}}
+{{- $text := include "backstay.givenToml" . -}}
+{{- $keys := include "backstay.alertKeys" . | fromJson -}}
+{{- range $key, $receiver := $keys -}}
+  {{- $reference := printf "file:/run/secrets/backstay-alerts/%s" $key -}}
+  {{- $text = $text | replace (toRawJson $receiver) (quote $reference) | replace (squote $receiver) (quote $reference) -}}
+  {{- $alert := (fromToml $text).alert -}}
+  {{- if and (ne $receiver $reference) (has $receiver (ternary $alert (list $alert) (kindIs "slice" $alert))) -}}
+    {{- fail (printf "in `alert`, write %q in place of the secret receiver, and run: %s" $reference (include "backstay.createAlertSecret" $)) -}}
+  {{- end -}}
+{{- end -}}
+{{- /* An upgrade must not end alerts that have worked so far. */ -}}
+{{- $secret := printf "%s-alerts" (include "backstay.description" . | fromJson).name -}}
+{{- if and $keys .Release.IsUpgrade -}}
+  {{- if not (lookup "v1" "Secret" .Release.Namespace $secret) -}}
+    {{- fail (printf "the pods read their alert receivers from a Secret, which does not exist. Run: %s" (include "backstay.createAlertSecret" .)) -}}
+  {{- end -}}
+{{- end -}}
+{{- $text -}}
+{{- end -}}
+
+{{/* `configuration` as TOML. JSON's strings, numbers, booleans and lists mean the same in TOML. */}}
+{{- define "backstay.givenToml" -}}
 {{- if kindIs "string" .Values.configuration -}}
 {{- .Values.configuration -}}
 {{- else -}}

@@ -186,6 +186,9 @@ tolerations:
 {{- with $values.secrets.files -}}
   {{- $found = append $found (dict "name" "files" "path" "/run/secrets/backstay-files" "readOnly" true "source" (dict "secret" (dict "secretName" . "defaultMode" 0400 "optional" true))) -}}
 {{- end -}}
+{{- if include "backstay.alertKeys" .root | fromJson -}}
+  {{- $found = append $found (dict "name" "alerts" "path" "/run/secrets/backstay-alerts" "readOnly" true "source" (dict "secret" (dict "secretName" (printf "%s-alerts" $description.name) "defaultMode" 0400 "optional" true))) -}}
+{{- end -}}
 {{- append $found (dict "name" "scratch" "path" "/scratch" "source" (dict "emptyDir" (dict "sizeLimit" $values.scratch))) | toJson -}}
 {{- end -}}
 

@@ -117,6 +117,8 @@ def _invoke(root: command_groups.LazyGroup, arguments: list[str], invocation: In
 
 
 def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocation) -> int:
+    from backstay.telemetry.redaction import without_credentials
+
     status = error_handler.exit_status(caught, invocation.command)
     if invocation.has_omissions and isinstance(caught, (KeyNotFound, ObjectNotFound)):
         status = ExitStatus.WARNINGS  # it may exist in the changes that could not be read
@@ -135,6 +137,7 @@ def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocat
 
         kind = error_handler.describe(caught).kind
         text = "\n".join((text, *(f"  note: {remark}" for remark in remarks(invocation.environment, kind))))
+    text = without_credentials(text)
     try:
         sys.stdout.flush()
     except OSError, ValueError:

@@ -16,10 +16,9 @@ from backstay import errors
 from backstay.cli.output.tables import printable
 from backstay.crypto.pasted_keys import AGE_IDENTITY, SIGNING_KEY
 from backstay.resolve.identities import read_identity
-from backstay.resolve.key_files import STANDARD_INPUT, HeldKey, expand_home, replace_standard_input
+from backstay.resolve.key_files import PASTED, STANDARD_INPUT, HeldKey, expand_home, replace_standard_input
 
 _QUESTION = "Paste the key or the recovery kit, or name its file (hidden; Enter to stop): "
-_PASTED = "the pasted text"
 _PAUSE_SECONDS = 0.3
 """A paste has ended when nothing more arrives for this long."""
 _LOCAL_MODES = 3
@@ -37,7 +36,7 @@ def ask_for_standard_input(options: Mapping[str, Any]) -> None:
         return
     if (key := _ask_for_key()) is None:
         raise errors.INTERRUPTED.error("no key was given")
-    replace_standard_input(key.text)
+    replace_standard_input(key)
 
 
 def with_typed_key(problem: errors.BackstayError, options: Mapping[str, Any]) -> dict[str, Any] | None:
@@ -60,7 +59,7 @@ def with_typed_key(problem: errors.BackstayError, options: Mapping[str, Any]) ->
 def _ask_for_key() -> HeldKey | None:
     while answer := _read_hidden().strip():
         if any(mark in answer.upper() for mark in (AGE_IDENTITY, SIGNING_KEY, "PRIVATE KEY-----")):
-            return HeldKey.of(_PASTED, answer)
+            return HeldKey.of(PASTED, answer)
         path = expand_home(answer.strip("'\""), os.environ)
         if os.path.exists(path):
             return HeldKey.of(path, read_identity(Path(path)))

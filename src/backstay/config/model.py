@@ -122,6 +122,7 @@ class Configuration:
     scratch_dir: Path | None = field(default=None, metadata=setting(values.scratch_directory))
     modified: datetime | None = field(default=None, compare=False)
     """When the file was last modified; None if the text came from no file."""
+    file: Path | None = field(default=None, compare=False)
 
     @property
     def receivers(self) -> tuple[str, ...]:

@@ -71,7 +71,7 @@ def read_file(path: Path) -> Reading:
     reading = read(content)
     if reading.configuration is None:
         return reading
-    return replace(reading, configuration=replace(reading.configuration, modified=modified))
+    return replace(reading, configuration=replace(reading.configuration, modified=modified, file=path.absolute()))
 
 
 @functools.lru_cache(maxsize=4)

@@ -7,6 +7,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from itertools import islice
 
+from backstay.telemetry.redaction import without_credentials
+
 PAGE = "docs/reference/configuration.md"
 MOST_LISTED = 12
 MOST_COMPARED = 1000
@@ -75,5 +77,5 @@ def one_of(known: Collection[str]) -> str:
 
 def shown(value: object) -> str:
     """`value` on one line, cut if it is too long for a message."""
-    text = repr(value)
+    text = without_credentials(repr(value))
     return text if len(text) <= 60 else f"{text[:57]}..."

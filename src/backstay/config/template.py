@@ -65,6 +65,16 @@ def with_values(text: str, cluster: str, values: Mapping[str, str | Sequence[str
     return text
 
 
+def with_receivers(text: str, receivers: Sequence[str]) -> str:
+    """Return the configuration `text` with another value for its existing `alert` setting."""
+    start, end = span_of_value(text, ("alert",))
+    return f"{text[:start]}{_receivers(receivers)}{text[end:]}"
+
+
+def _receivers(receivers: Sequence[str]) -> str:
+    return _list(receivers) if len(receivers) > 1 else _text(receivers[0])
+
+
 def _repository_lines(name: str, location: str, identity: str) -> Iterator[str]:
     yield f"\n[repositories.{_key(name)}]"
     yield f"location = {_text(location)}"
@@ -76,8 +86,7 @@ def _repository_lines(name: str, location: str, identity: str) -> Iterator[str]:
 def _lines(options: ClusterSettings) -> Iterator[str]:
     yield "# Settings of backstay. After a change: backstay config check"
     if options.receivers:
-        receivers = _list(options.receivers) if len(options.receivers) > 1 else _text(options.receivers[0])
-        yield f"alert = {receivers}  # is told when backups fail, and when they work again"
+        yield f"alert = {_receivers(options.receivers)}  # is told when backups fail, and when they work again"
     else:
         yield '# alert = "ops@example.org"  # is told when backups fail; also https://HOOK, or the path of a program'
     if options.metrics_dir:

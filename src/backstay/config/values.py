@@ -28,6 +28,8 @@ from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Rule
 from backstay.policy.tiers import BUILT_IN
+from backstay.telemetry.redaction import redact
+from backstay.text.file_references import referenced_file
 from backstay.text.time_zones import read_zone
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
@@ -233,6 +235,13 @@ def alert(value: object) -> str | tuple[str, ...]:
 
 
 def _receiver(written: str) -> str:
+    file = referenced_file(written)
+    if file is not None:
+        if not file.is_absolute() or "\0" in written:
+            raise Wrong(
+                "the path after `file:` is not absolute", _RECEIVER, 'write "file:/etc/backstay/alert-1.secret"'
+            )
+        return written
     try:
         read_receiver(written)
     except ValueError as problem:
@@ -292,7 +301,9 @@ def pushgateway(value: object) -> str:
             "the address contains a user name or a password, and other users may read this file", expected, hint
         )
     if not re.fullmatch(r"https?://(\[[0-9a-fA-F:]+\]|[\w.-]+)(:[0-9]{1,5})?(/[^\s?#]*)?", written):
-        raise Wrong(f"{shown(written)} is not the address of a web server", expected, "begin with http:// or https://")
+        raise Wrong(
+            f"{shown(redact(written))} is not the address of a web server", expected, "begin with http:// or https://"
+        )
     return written
 
 

@@ -22,9 +22,8 @@ from backstay.backups.agent.alert_receivers import (
     Receiver,
     Service,
     meant_receiver,
-    read_receiver,
-    read_receivers,
 )
+from backstay.backups.agent.alert_references import resolve_receivers
 from backstay.backups.agent.alerts import (
     ARCHIVE,
     BACKUPS,
@@ -72,10 +71,13 @@ _HOST_SETTING = re.compile(
 
 
 def chosen_receivers(configuration: Configuration, environment: Mapping[str, str]) -> tuple[Receiver, ...]:
-    """The receiver from the environment variable, else those from backstay.toml. Raises `USAGE`."""
+    """Return the receiver in the environment variable, or else those in backstay.toml. Raises `USAGE`.
+
+    A reference that cannot be resolved is skipped, so that it does not stop a backup. `status` reports it.
+    """
     said = environment.get(VARIABLE, "")
     try:
-        return read_receivers((said,) if said else configuration.receivers)
+        return resolve_receivers((said,) if said else configuration.receivers).receivers
     except ValueError as problem:
         raise errors.USAGE.error(
             "the address for alerts is invalid", where=VARIABLE, why=str(problem), next_step=meant_receiver(said)
@@ -137,8 +139,9 @@ def _valid_receivers(value: str) -> Iterator[str]:
     """The receivers in the value of `alert`. A mistake in one of them must not keep the alert from the others."""
     for written in re.findall(_STRING_OR_COMMENT, value) if value.startswith("[") else (value,):
         with suppress(ValueError):
-            read_receiver(said := _toml_text(written))
-            yield said
+            setting = _toml_text(written)
+            resolve_receivers([setting])
+            yield setting
 
 
 class Alerts:

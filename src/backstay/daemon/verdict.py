@@ -16,6 +16,7 @@ from backstay.backups.agent import troubles, unsaved_changes
 from backstay.backups.agent.alerts import BREAKS, STALLED_ARCHIVE, TOPICS, VERDICT, open_problems
 from backstay.backups.agent.auth_changes import read_auth_memory
 from backstay.backups.agent.journal import RunMemory
+from backstay.backups.agent.key_custody import KeyCustody
 from backstay.backups.agent.last_verdict import (
     LastVerdict,
     entry_of,
@@ -36,6 +37,7 @@ from backstay.backups.archive.status_files import read_reports
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.durable import LocalDisk
+from backstay.errors.findings import route_of
 from backstay.resolve.destinations import Wiring, recorded_promise
 from backstay.resolve.etcd_answer import EtcdAnswer
 from backstay.resolve.status.configured import cluster_status, kept_changes, problems_of_host
@@ -117,7 +119,11 @@ class RunVerdict:
         trouble = troubles.of_verdict(status, self._alerts.open_topics(), told)
         if not has_worked:  # between two backups, a storage may be restarted without an alert
             seen = self._last.troubles if self._last is not None else ()
-            lasting = (problem for problem in trouble.problems if (problem.copy, problem.code) in seen)
+            lasting = [
+                problem
+                for problem in trouble.problems
+                if (problem.copy, problem.code) in seen or route_of(problem.code).is_immediate
+            ]
             trouble = Trouble.of(lasting, trouble.unchecked)
         self._alerts.tell(VERDICT, trouble)
 
@@ -144,7 +150,8 @@ class RunVerdict:
         auth = auth and auth.after_backup(memory.newest_backup)
         corrupt = [copy for copy, own in memory.copies.items() if own.corrupt_runs]
         keys = sorted(problem.key for problem in problems)
-        seen = repr((keys, fresh, unsaved, etcd.is_lasting_outage, auth and auth.noticed, corrupt))
+        setup = (KeyCustody(self._state).summary(now), len(self._alerts.receivers))
+        seen = repr((keys, fresh, unsaved, etcd.is_lasting_outage, auth and auth.noticed, corrupt, setup))
         return hashlib.sha256(self._config.read_bytes() + seen.encode()).hexdigest()
 
     def _spool(self) -> RecordSpool:

@@ -17,6 +17,7 @@ NEVER_ACCEPTED = {
         *("history-break", "keys-gone", "backup-ahead", "backup-uncompared"),
         *("points-vanished", "points-disputed", "archive-gap"),
     ),
+    "it means that alerts are not delivered": ("alert-unresolved",),
     "it means that doctor could not look": ("check-not-run", "checks-unfinished", "permission-missing", "mount-silent"),
 }
 """The codes that are no errors, but still forbid an all-clear, by their reason."""

@@ -7,6 +7,8 @@ A new fact is a new JSON field with its own name and a default, or a new file. R
 
 from __future__ import annotations
 
+import hashlib
+import os
 from pathlib import Path
 
 from backstay.runtime import file_status
@@ -55,6 +57,16 @@ class StateDirectory:
         """The documents that `status` has read from a remote repository."""
         return self.path / "status-cache" / repository_id
 
+    def secrets_of(self, configuration_file: Path) -> Path:
+        """The private keys and secret files of a backstay.toml that is in a git working tree."""
+        digest = hashlib.sha256(os.fsencode(configuration_file)).hexdigest()
+        return self.secrets / f"{configuration_file.stem}-{digest[:8]}"
+
+    @property
+    def secrets(self) -> Path:
+        """The parent of the directories of `secrets_of`."""
+        return self.path / "secrets"
+
     @property
     def clusters(self) -> Path:
         """A `ClusterDirectory` for each cluster that this host has backed up."""
@@ -64,6 +76,11 @@ class StateDirectory:
     def undelivered_alerts(self) -> Path:
         """A file for each receiver that did not get its last message."""
         return self.path / "undelivered"
+
+    @property
+    def key_custody(self) -> Path:
+        """The private key files that are or were on this host, and the keys that have a tested copy."""
+        return self.path / "key-custody"
 
     @property
     def maintainer(self) -> Path:

@@ -46,6 +46,8 @@ class Route:
     """While one of these alerts is open, the verdict sends none for this finding."""
     is_urgent: bool = False
     """Whether it is reported even while backups fail, which explains all other findings."""
+    is_immediate: bool = False
+    """Whether it is reported by the first verdict that finds it, because a restarting storage cannot have caused it."""
     is_in_storage: bool = False
     """Whether `status` looks for it in the storages, and so ignores what the last run of this host has found."""
 

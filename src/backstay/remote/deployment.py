@@ -30,6 +30,7 @@ from backstay.config.parser import load, read
 from backstay.config.template import with_values
 from backstay.crypto.signatures import SEED_SIZE, SigningKey
 from backstay.durable import rewrite
+from backstay.durable.atomic_write import make_parents
 from backstay.etcd.client import Client
 from backstay.formats.break_kind import BreakKind
 from backstay.host import systemd
@@ -43,6 +44,13 @@ from backstay.repository.repository import Repository, open_repository
 from backstay.repository.retention.break_holds import put_break_hold
 from backstay.repository.trust.documents import require_label
 from backstay.repository.trust.update import put_trust
+from backstay.resolve.alert_files import (
+    plan_alert_files,
+    referenced_values,
+    replace_receivers,
+    require_resolved,
+    with_known_values,
+)
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import resolve
 from backstay.resolve.deployments import deployment_from
@@ -50,22 +58,28 @@ from backstay.resolve.own_connection import missing_files, own_connection
 from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
 from backstay.resolve.repository_move import adopt_copy
 from backstay.resolve.repository_names import connection_to, named_cluster
+from backstay.resolve.secret_directory import prepare_secret_directory, secret_directory
 from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime import file_status, machine
 from backstay.runtime.child_processes import program_of
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.telemetry import Reporter, SilentReporter
 from backstay.text.encoding import decode_text
+from backstay.text.file_references import referenced_file
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Setup:
-    """What each host gets. `configuration` is the text of backstay.toml, and `variables` has the credentials."""
+    """What each host gets. `configuration` is the text of backstay.toml, and `variables` has the credentials.
 
-    configuration: str
+    `receivers` has the contents of the files that `alert` refers to, keyed by path.
+    """
+
+    configuration: str = field(repr=False)
     cluster: str = ""
     metrics_dir: str | None = None
     variables: Mapping[str, str] = field(default_factory=dict, repr=False)
+    receivers: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -202,7 +216,7 @@ def read_setup(session: Session) -> Setup | None:
     file = host_root(session.environment) / SYSTEM_CONFIGURATION.relative_to("/")
     if not file_status.exists(file):
         return None
-    setup = Setup(configuration=decode_text(file.read_bytes()))
+    setup = Setup(configuration=decode_text(file.read_bytes()), receivers=referenced_values(load(file).receivers))
     return replace(setup, variables=_Installation(session, setup).variables)
 
 
@@ -210,6 +224,7 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
     """Check that this host can read etcd and the repositories, and find what has to change."""
     local = _Installation(session, setup)
     _systemd(local.root)
+    require_resolved([setting for setting in local.alerts.settings if referenced_file(setting) not in local.alerts.new])
     if local.keeps_own_file:
         session.warn(
             f"{SYSTEM_CONFIGURATION} stays as it is, because this host has other certificates, or further clusters"
@@ -228,6 +243,7 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
     files = [f"/{UNITS}/{name}" for name in changed_units(local.units(session), local.root / UNITS, local.state)]
     if local.variables != local.variables_file.read():
         files.insert(0, str(SYSTEM_CONFIGURATION.with_name(local.variables_file.path.name)))
+    files[:0] = map(str, local.alerts.new)
     if local.text != local.old_text:
         files.insert(0, str(SYSTEM_CONFIGURATION))
     return HostPlan(
@@ -276,9 +292,13 @@ def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:
     """Install the files, and start the units. A change is tested with a backup. Raises the errors of `start`."""
     local = _Installation(session, setup)
     deployment = _deployment(setup, local.text, str(local.state), plan.key_services)
+    make_parents(session.disk, local.file)
+    local.alerts.save(local.state, session)
     if local.text != local.old_text:
         if local.old_text is not None:
-            rewrite(session.disk, local.file.with_suffix(".toml.previous"), local.old_text.encode(), mode=0o600)
+            previous = secret_directory(local.file, local.state) / "backstay.toml.previous"
+            prepare_secret_directory(previous.parent, local.state)
+            rewrite(session.disk, previous, local.old_text.encode(), mode=0o600)
         rewrite(session.disk, local.file, local.text.encode())
     local.variables_file.deploy(needed_variables(deployment, setup.variables), session)
     units = local.units(SilentReporter())
@@ -308,6 +328,9 @@ class _Installation:
         self.variables = self.variables_file.after_deploying(setup.variables)
         self.access = Access.from_arguments((), {**session.environment, **self.variables}).of(configuration)
         self.state = self.access.state_directory
+        receivers = with_known_values(configuration.receivers, {} if self.keeps_own_file else setup.receivers)
+        self.alerts = plan_alert_files(receivers, secret_directory(self.file, self.state))
+        self.text = replace_receivers(self.text, self.alerts.settings)
 
     def units(self, reporter: Reporter) -> Mapping[str, str]:
         """They keep the options of the installed ones, and `reporter` is told so. The state directory is that of the keys."""

@@ -54,11 +54,11 @@ def setup_keys(
     access: Access,
     reporter: Reporter,
     kit_file: Path | None,
-    directory: Path,
+    directories: Iterable[Path],
     *,
     lost: RepositoryEntry | None = None,
 ) -> SetupKeys | None:
-    """The keys of the first encrypted repository to which this host writes. Its kit is `kit_file`, or may lie in `directory`.
+    """The keys of the first encrypted repository to which this host writes. Its kit is `kit_file`, or is in `directories`.
 
     Such a host remembers the root key, so somebody who controls the storage cannot slip in a recipient. If no repository of
     `entries` qualifies, the keys are those that this host remembers of the repository `lost`, which is being created again.
@@ -70,7 +70,7 @@ def setup_keys(
     if not written:
         return None
     model, repository = next(iter(written.items()))
-    files = kit_files_in(directory, [model.name])
+    files = kit_files_in(directories, [model.name])
     kit = next((one.keys for one in readable_kits(files) if one.keys.root.public in repository.roots), None)
     if kit_file is not None:
         kit = Kits([kit_file]).of(repository).keys

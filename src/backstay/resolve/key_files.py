@@ -12,9 +12,12 @@ from typing import Self
 from backstay.runtime.small_files import LARGEST_BYTES, read_small
 
 STANDARD_INPUT = ("-", "/dev/stdin", "/dev/fd/0")
+PASTED = "the pasted text"
+"""The name of a key that the user has pasted at a prompt."""
 
 _streams: dict[object, bytes] = {}
 """What each pipe has delivered. A command needs its key several times, but a pipe can be read only once."""
+_prompted: dict[object, str] = {}
 _lock = threading.Lock()
 
 
@@ -48,9 +51,19 @@ def read_key_file(name: str) -> bytes:
         return _streams[pipe]
 
 
-def replace_standard_input(text: str) -> None:
-    """Let `-` stand for a key that a person has typed at a prompt."""
-    _streams[sys.stdin] = text.encode()
+def replace_standard_input(key: HeldKey) -> None:
+    """Let `-` stand for the key that the user has pasted at a prompt, or whose file the user has named there."""
+    _streams[sys.stdin] = key.text.encode()
+    _prompted[sys.stdin] = str(key)
+
+
+def is_standard_input(path: str) -> bool:
+    """Check whether `-` stands for the file at `path`, because the shell has redirected it or the user has named it."""
+    try:
+        source = os.stat(_prompted[sys.stdin]) if sys.stdin in _prompted else os.fstat(sys.stdin.fileno())
+        return os.path.samestat(source, os.stat(path))
+    except OSError:
+        return False
 
 
 def is_lasting(name: str) -> bool:

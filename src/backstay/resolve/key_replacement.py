@@ -12,6 +12,7 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.agent.key_custody import KeyCustody
 from backstay.backups.all_copies.repository_place import RepositoryPlace
 from backstay.backups.create.init import OPERATOR_LABEL, RECOVERY_LABEL, is_of_kit
 from backstay.backups.create.kit_text import kit_text
@@ -120,10 +121,20 @@ def plan_replacement(
     return ReplacementPlan(keys=keys, repositories=repositories, kits=valid)
 
 
-def replace_in_all(copies: AllCopies, plan: ReplacementPlan, kits: Kits, progress: Progress) -> dict[str, Replaced]:
+def replace_in_all(
+    copies: AllCopies, plan: ReplacementPlan, kits: Kits, progress: Progress, now: datetime
+) -> dict[str, Replaced]:
     """Save the new keys, and carry out `plan` in each repository. Raises the first error if all of them fail."""
     for key in plan.keys:
         _save(key)
+    if not plan.is_stored:
+        own = [key for key in plan.keys if key.recipient.label in (RECOVERY_LABEL, OPERATOR_LABEL)]
+        KeyCustody(copies.access_to(copies.names[0]).state_directory).remember_new(
+            (key.file for key in own if key.file is not None),
+            (key.recipient.id for key in own),
+            now,
+            is_replacement=True,
+        )
 
     def work(place: RepositoryPlace) -> Replaced:
         repository = place.repository

@@ -18,8 +18,9 @@ from backstay.resolve.identities import read_identity
 from backstay.resolve.key_files import is_lasting
 
 KIT_FILE = "recovery-kit.txt"
+OPERATOR_FILE = "operator.key"
 NEW_KEYS = "new-keys"
-"""The directory beside backstay.toml into which `recipient replace` writes."""
+"""The subdirectory of the `secret_directory` into which `recipient replace` writes."""
 
 
 class KitFile(NamedTuple):
@@ -34,9 +35,10 @@ def kit_file_name(repository: str) -> str:
     return f"recovery-{repository}.txt"
 
 
-def kit_files_in(directory: Path, repositories: Iterable[str]) -> list[Path]:
-    """The paths under which backstay saves the kits of these repositories, if `directory` has backstay.toml."""
-    return [*(directory / kit_file_name(name) for name in repositories), directory / NEW_KEYS / KIT_FILE]
+def kit_files_in(directories: Iterable[Path], repositories: Iterable[str]) -> list[Path]:
+    """Return the paths under which backstay saves the kits of these repositories in the `secret_directories`."""
+    names = [*map(kit_file_name, repositories), f"{NEW_KEYS}/{KIT_FILE}"]
+    return [directory / name for directory in directories for name in names]
 
 
 def read_kit_file(path: Path) -> KitFile:

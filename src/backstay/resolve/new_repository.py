@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.agent.key_custody import KeyCustody
 from backstay.backups.create import init
 from backstay.backups.create.init import OPERATOR_LABEL, Founded, InitOptions, new_recipient
 from backstay.backups.create.kit_text import kit_text
@@ -65,10 +66,17 @@ def make_repositories(
             if not file_status.exists(keys.operator):
                 write_durable(disk, keys.operator, identity_text(made, own))
             write_durable(disk, path, kit.encode())
+            remember_key_files([keys.operator, path], made, access)
 
         made = make_repository(location, options, access, reporter, keep, served=list(repositories.values()))
         undeletable += [name] if any(found.code == STORE_KEEPS_OBJECTS.code for found in made.findings) else []
     return undeletable
+
+
+def remember_key_files(paths: Iterable[Path], made: Founded, access: Access) -> None:
+    """Start the grace period of the key files that were written for a new repository."""
+    recipients = (recipient.id for recipient in made.repository.trust.recipients)
+    KeyCustody(access.state_directory).remember_new(paths, recipients, made.repository.description.created)
 
 
 def has_repositories(locations: Iterable[str], recipients: Iterable[str], access: Access) -> bool:

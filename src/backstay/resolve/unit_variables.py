@@ -16,11 +16,15 @@ from backstay import errors
 from backstay.backups.deploy.deployment import deployment_name
 from backstay.backups.deploy.environment import TEMPORARY, environment_file, storage_variables
 from backstay.durable import LocalDisk, rewrite
+from backstay.durable.git_trees import working_tree_of
+from backstay.durable.state_directory import StateDirectory
 from backstay.host.discovery import systemd_syntax
 from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 from backstay.resolve.saved_credentials import CREDENTIALS, merge_variables, without_saved_own
+from backstay.resolve.secret_directory import prepare_secret_directory
 from backstay.runtime import file_status
+from backstay.runtime.machine import SYSTEM_STATE
 from backstay.telemetry import Reporter
 from backstay.text.encoding import decode_text, marked_encoding
 
@@ -33,6 +37,7 @@ class VariablesFile:
 
     def __init__(self, root: Path, cluster: str) -> None:
         self.path = root / f"etc/backstay/{deployment_name(cluster)}.env"
+        self._state = root.absolute() / SYSTEM_STATE.lstrip("/")
         self._initial_digest = self.path.with_suffix(".initial")
 
     @property
@@ -92,7 +97,9 @@ class VariablesFile:
         else:
             content = environment_file(variables).encode()
         self.path.parent.mkdir(parents=True, exist_ok=True)
-        rewrite(LocalDisk(), self.path, content, mode=_MODE)
+        if not os.path.lexists(self.path) and working_tree_of(self.path) is not None:
+            self._link_to_state_directory()
+        rewrite(LocalDisk(), self.path.resolve(), content, mode=_MODE)
         names = ", ".join(name for name, text in new.items() if text)
         reporter.note(f"saved {names} for the backups in {self.path}, which only root can read")
         if expiring := [name for name, text in new.items() if text and name.partition(OWN_VARIABLE)[0] in TEMPORARY]:
@@ -100,6 +107,12 @@ class VariablesFile:
                 f"{expiring[0]} is temporary, and backups will fail when it expires: replace it with permanent credentials in "
                 f"{self.path}"
             )
+
+    def _link_to_state_directory(self) -> None:
+        """Keep the credentials out of a git working tree in /etc. The units follow the symbolic link."""
+        directory = StateDirectory(self._state).secrets
+        prepare_secret_directory(directory, self._state)
+        self.path.symlink_to(directory / self.path.name)
 
     def _is_initial(self) -> bool:
         try:

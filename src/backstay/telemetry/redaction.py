@@ -57,6 +57,12 @@ def redact(text: str) -> str:
     return re.sub(_URL_PATH, rf"\1{MASK}", _without_secrets(text))
 
 
+def without_credentials(text: str) -> str:
+    """Mask private keys and the passwords of URLs in a message that quotes input, where they were typed in the wrong place."""
+    text = re.sub(r"(://[^\s/:@]*:)[^\s/@]+@", rf"\1{MASK}@", text)
+    return re.sub(r"(?i)((?:AGE-SECRET|BACKSTAY-SIGNING)-KEY-)[\w-]{16,}", rf"\1{MASK}", text)
+
+
 def redact_quote(text: str) -> str:
     """The same for the words of etcd or Kubernetes. Their addresses keep their paths."""
     return _without_secrets(re.sub(_VALUES, rf"\1{MASK}", text))

@@ -7,6 +7,7 @@ TLS, or to this host.
 
 from __future__ import annotations
 
+import re
 import shutil
 import smtplib
 import socket
@@ -15,6 +16,7 @@ from collections.abc import Callable, Mapping
 from email.message import EmailMessage
 from email.utils import format_datetime, make_msgid
 from functools import partial
+from urllib.parse import unquote, urlsplit
 
 from backstay import __version__, errors
 from backstay.backups.agent.alert_formats import Message, hook_request
@@ -25,10 +27,12 @@ from backstay.https.tls import Trust, client_context
 from backstay.runtime.child_processes import environment_for
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
+from backstay.telemetry.redaction import MASK
 
 PATIENCE_SECONDS = 20.0
 """How long a receiver may take in all."""
 _SENDMAIL_PATH = "/usr/sbin:/usr/lib:/usr/bin"
+_SHORTEST_MASKED = 6
 _MAIL_PORT = 25
 _TLS_PORT = 465
 """On port 465, TLS begins with the connection. On other ports, the server offers it."""
@@ -151,4 +155,15 @@ def _connect(host: str, port: int) -> smtplib.SMTP:
 
 
 def _unsent_error(receiver: Receiver, why: str) -> errors.BackstayError:
-    return errors.ALERT_UNSENT.error("the alert was not sent", where=str(receiver), why=why)
+    return errors.ALERT_UNSENT.error("the alert was not sent", where=str(receiver), why=_masked(why, receiver))
+
+
+def _masked(text: str, receiver: Receiver) -> str:
+    """Mask the secret parts of `receiver`, because servers and programs often quote the request that they reject."""
+    url = urlsplit(receiver.hook)
+    words = [url.path, url.query, *receiver.command[1:]]
+    parts = [part for word in words for part in re.split("[/&=]", word)]
+    for secret in sorted({*words, *parts, *map(unquote, parts)}, key=len, reverse=True):
+        if len(secret) >= _SHORTEST_MASKED:
+            text = text.replace(secret, MASK)
+    return text

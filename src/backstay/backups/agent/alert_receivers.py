@@ -5,6 +5,7 @@
     https://hooks.example.org/services/T0/B1     a web hook: a POST with JSON that Slack, Mattermost, Teams and Discord show
     https://ntfy.sh/TOPIC                        a `Service`; if its address does not show which: ntfy+https://push.example.org/TOPIC
     /usr/local/bin/page-somebody --urgent        a command, which gets the text on its standard input
+    file:/etc/backstay/alert-1.secret            a file that contains one of the above; see `alert_references`
 
 An address may contain a secret, so messages name only its host.
 """
@@ -22,7 +23,7 @@ from urllib.parse import unquote, urlsplit
 from backstay.runtime.quick_dataclass import dataclass
 
 VARIABLE = "BACKSTAY_ALERT"
-"""This variable replaces the setting. Use it for an address that other users of the host must not read."""
+"""This variable replaces the setting."""
 NO_ALERT = "nobody is told if backups fail; set `alert` in backstay.toml"
 _ADDRESS = r"[^@\s/?:,<>]+@[^@\s/?:,<>]+"
 _MAIL = re.compile(rf"(?:mailto:)?(?P<address>{_ADDRESS}(?:\s*,\s*{_ADDRESS})*)(?:\?(?P<options>.*))?")

@@ -61,6 +61,8 @@ class Upkeep(NamedTuple):
     overdue: int
     is_encrypted: bool
     key_used: datetime | None
+    recipients: frozenset[str]
+    tested_elsewhere: frozenset[str]
 
 
 def build_state(
@@ -98,6 +100,8 @@ def build_state(
         overdue=upkeep.overdue if upkeep else 0,
         is_encrypted=upkeep.is_encrypted if upkeep else False,
         key_used=upkeep.key_used if upkeep else None,
+        recipients=upkeep.recipients if upkeep else frozenset(),
+        tested_elsewhere=upkeep.tested_elsewhere if upkeep else frozenset(),
         recent=tuple(recent),
     )
 

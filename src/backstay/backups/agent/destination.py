@@ -209,6 +209,10 @@ class CopyState:
     is_encrypted: bool
     key_used: datetime | None
     """When a secret key last decrypted a backup on this host, or passed `recipient test` anywhere."""
+    recipients: frozenset[str]
+    """The IDs of the current recipients."""
+    tested_elsewhere: frozenset[str]
+    """The IDs of the recipients whose private key has passed `recipient test` on another machine."""
     breaks: tuple[Finding, ...]
     """The breaks about which nobody has decided."""
     gaps: tuple[Finding, ...]

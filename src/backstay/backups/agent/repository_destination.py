@@ -372,11 +372,15 @@ class OpenRepositoryCopy:
         facts = read_facts(self._repository)
         copy = self._copy
         remembered = self._state.last_backups(copy.cluster).read()
+        key_tests = read_proofs(self._repository)
+        own = self._own_label()
         upkeep = Upkeep(
             disputed=len(self._wrong_marks(catalogue, facts, now).disputed),
             overdue=len(self._overdue_points(catalogue, facts)),
             is_encrypted=self._repository.is_sealed,
-            key_used=self._last_key_use(),
+            key_used=max(filter(None, (self._state.last_key_use(), *last_proven(key_tests).values())), default=None),
+            recipients=frozenset(recipient.id for recipient in self._repository.trust.recipients),
+            tested_elsewhere=frozenset(last_proven([test for test in key_tests if test.by != own])),
         )
         host = HostView(
             name=copy.name,
@@ -397,10 +401,6 @@ class OpenRepositoryCopy:
         own = self._own_label()
         entries = recent_entries(self._repository, self._copy.cluster, now)
         return tuple(entry for entry in entries if not own or entry.host != own)
-
-    def _last_key_use(self) -> datetime | None:
-        tested = last_proven(read_proofs(self._repository)).values()
-        return max(filter(None, (self._state.last_key_use(), *tested)), default=None)
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
         """Rebuild the newest point, verify others with the identity, merge runs, and delete old points."""

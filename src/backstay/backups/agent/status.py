@@ -108,6 +108,8 @@ class HostState:
 
     problems: tuple[Problem, ...] = ()
     lacking: tuple[Finding, ...] = ()
+    setup: tuple[Finding, ...] = ()
+    """The findings about this host's private keys and alert receivers."""
     reports: Mapping[str, AssessmentReport] = field(default_factory=dict)
     is_running: bool = False
     differences: Mapping[str, float] = field(default_factory=dict)
@@ -365,7 +367,7 @@ def judge(
         attempts = _attempt_findings(status.copies)
         diverged = divergence_findings(cluster, states, host.reports, host.differences)
         of_storages = _storage_findings(status, deadline_after_change(entries, rpo, status.newest, host.configured))
-        own = (*host.lacking, *diverged, *_changes_findings(status, host, of_storages))
+        own = (*host.lacking, *host.setup, *diverged, *_changes_findings(status, host, of_storages))
         of_hosts = _host_findings(cluster, own, host.problems, valid) | _unread_findings(copies, valid)
         findings = (
             *assessment_findings(cluster, states, host.reports, host.lacking),

@@ -10,6 +10,7 @@ import contextlib
 import os
 import posixpath
 import re
+import tomllib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice, pairwise
 from pathlib import Path
@@ -22,6 +23,7 @@ from backstay.backups.companions.paths import (
     KUBELET_INSTANCE,
     LAYOUTS,
     MANIFEST,
+    OTHER,
     PKI,
     TOKEN,
 )
@@ -40,6 +42,8 @@ from backstay.host.discovery import (
 from backstay.host.discovery.installation import CONTROL_PLANE
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.runtime import file_status
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
+from backstay.text.file_references import POD_SECRETS, referenced_file
 
 STATIC_POD_RESOURCES = "/etc/kubernetes/static-pod-resources"
 """OpenShift has a directory here for each revision of each static pod."""
@@ -90,7 +94,19 @@ class Place(NamedTuple):
 
 def places_of(layout: str, files: HostFiles, found: EtcdHost) -> list[Place]:
     """The places of `layout` on the host that `found` describes."""
-    return list(dict.fromkeys(_FINDERS[layout](files, found)))
+    return list(dict.fromkeys((*_FINDERS[layout](files, found), *_of_alert_references(files))))
+
+
+def _of_alert_references(files: HostFiles) -> Iterator[Place]:
+    """Yield the files that `alert` in the host's backstay.toml refers to. A pod's Secrets are already in the backup of etcd."""
+    try:
+        alert = tomllib.loads(_text(files, str(SYSTEM_CONFIGURATION))).get("alert", [])
+    except ValueError, RecursionError:
+        return  # the run reports an invalid backstay.toml
+    for setting in alert if isinstance(alert, list) else [alert]:
+        file = referenced_file(str(setting))
+        if file is not None and file.is_absolute() and not file.is_relative_to(POD_SECRETS):
+            yield Place(str(file), OTHER)
 
 
 def layout_of(files: HostFiles, found: EtcdHost) -> str | None:

@@ -40,6 +40,7 @@ from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
 from backstay.crypto.signatures import SigningKey, read_document, read_signing_key
 from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
+from backstay.durable.git_trees import hide_from_git
 from backstay.durable.state_directory import SIGNING_KEY, StateDirectory
 from backstay.errors.suggest import advice
 from backstay.formats.deletion import MassDeletion
@@ -529,6 +530,7 @@ class WriterState:
             os.chmod(self._directory, _DIRECTORY_MODE)
         except OSError as problem:
             raise self._unusable(self._directory, problem) from problem
+        hide_from_git(self._disk, self._directory)
 
     def _unusable(self, path: Path, problem: OSError) -> errors.BackstayError:
         return errors.STATE_UNUSABLE.error(

@@ -22,6 +22,7 @@ from pathlib import PurePosixPath
 from typing import Any, NamedTuple
 
 from backstay.backups.companions.paths import DATA, LAYOUTS
+from backstay.backups.deploy.alert_secret import ALERTS
 from backstay.backups.deploy.deployment import Deployment, above_shares, outermost
 
 KubernetesObject = dict[str, Any]
@@ -86,6 +87,8 @@ class PodOptions:
     openshift: bool = False
     files_secret: str = ""
     """A Secret whose files the pods get in `FILES`, such as the key of a service account of Google."""
+    alerts_secret: str = ""
+    """The Secret with the secret alert receivers. The pods also start without it, so that backups continue."""
     cluster_dns: bool = False
     pod_labels: Mapping[str, str] = field(default_factory=dict)
     account_annotations: Mapping[str, str] = field(default_factory=dict)
@@ -226,6 +229,11 @@ def _volumes(
         if secret:
             add(name, file.parent, {"secret": {"secretName": secret, "defaultMode": 0o400}}, is_read_only=True)
 
+    def add_optional_secret(name: str, directory: PurePosixPath, secret: str) -> None:
+        if secret:
+            source = {"secretName": secret, "defaultMode": 0o400, "optional": True}
+            add(name, directory, {"secret": source}, is_read_only=True)
+
     add("configuration", CONFIGURATION, {"configMap": {"name": deployment.name}}, is_read_only=True)
     companions = () if maintains else companion_paths(deployment.companions, deployment.pki)
     seen = [path.path for path in companions]
@@ -252,8 +260,7 @@ def _volumes(
     add_secret("signing-key", SIGNING_KEY, options.signing_key_secret)
     if maintains:
         add_secret("identity", IDENTITY, options.identity_secret)
-    if options.files_secret:
-        source = {"secretName": options.files_secret, "defaultMode": 0o400, "optional": True}
-        add("files", FILES, {"secret": source}, is_read_only=True)
+    add_optional_secret("files", FILES, options.files_secret)
+    add_optional_secret("alerts", PurePosixPath(ALERTS), options.alerts_secret)
     add("scratch", SCRATCH, {"emptyDir": {"sizeLimit": options.scratch}}, is_read_only=False)
     return volumes, mounts

@@ -11,6 +11,7 @@ import click
 from backstay import errors
 from backstay.cli.context import Call, own_command
 from backstay.durable import LocalDisk, durable_file, write_durable
+from backstay.durable.git_trees import require_outside_git
 from backstay.errors.suggest import OWN, suggest
 from backstay.formats.encryption_metadata import name_of
 from backstay.resolve.decryption_keys import read_text
@@ -48,6 +49,8 @@ def new_key(call: Call, *, file: Path) -> None:
     copy of it, but not beside the backups.
     """
     older = read_text(file) if file_status.exists(file) else ""
+    if not older:
+        require_outside_git(file, "FILE")
     kept = [key for key in (read_keys(older, str(file)) if older else ()) if key is not None]
     secret = os.urandom(KEY_SIZE)
     content = new_key_file(secret, older).encode()

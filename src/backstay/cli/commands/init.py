@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import socket
 import sys
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -20,11 +21,13 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
 from backstay.crypto.key_slots import identity_of
 from backstay.durable import LocalDisk, write_durable
+from backstay.durable.git_trees import require_outside_git
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.resolve.configured_keys import public_keys, setup_keys
 from backstay.resolve.key_files import is_lasting
 from backstay.resolve.kits import read_kit_file
-from backstay.resolve.new_repository import identity_text, make_repository
+from backstay.resolve.new_repository import identity_text, make_repository, remember_key_files
+from backstay.resolve.secret_directory import secret_directories
 from backstay.runtime import file_status
 
 recipient_option = click.option(
@@ -128,9 +131,7 @@ def command(
     if root_key is not None:
         options = replace(options, kit=read_kit_file(root_key).keys)
     planned, _ = init.planned_recipients(options, os.urandom)
-    for path in filter(None, (new_identity, recovery_kit)):
-        if file_status.exists(path):
-            raise errors.TARGET_EXISTS.error(f"`{path}` exists", where=str(path))
+    _check_key_files({"--new-identity": new_identity, "--recovery-kit": recovery_kit})
     if call.dry_run:
         plan: dict[str, Plain] = {
             "repository": call.location,
@@ -152,6 +153,7 @@ def command(
             write_durable(disk, recovery_kit, kit.encode())
         else:
             _print_made(made, call, kit if root_key is None else "")  # the user already has a kit that was given
+        remember_key_files(filter(None, (new_identity, recovery_kit)), made, call.access)
 
     try:
         made = make_repository(call.location, options, call.access, call.reporting, keep)
@@ -170,6 +172,15 @@ def command(
         _print_made(made, call)
     if written := [str(path) for path in (new_identity, recovery_kit) if path is not None]:
         call.reporting.note(f"move these secret keys to another machine: {', '.join(written)}")
+
+
+def _check_key_files(files: Mapping[str, Path | None]) -> None:
+    for option, path in files.items():
+        if path is None:
+            continue
+        if file_status.exists(path):
+            raise errors.TARGET_EXISTS.error(f"`{path}` exists", where=str(path))
+        require_outside_git(path, option)
 
 
 def _with_existing_keys(
@@ -203,7 +214,8 @@ def _with_keys_of_setup(
     clusters = named.configuration.clusters_of(named.entry.name)
     others = [entry for cluster in clusters for entry in cluster.repositories if entry != named.entry]
     models = others if len(clusters) == 1 else ()
-    existing = setup_keys(models, call.access, call.reporting, root_key, named.file.resolve().parent, lost=named.entry)
+    directories = secret_directories(named.file, call.access.state_directory)
+    existing = setup_keys(models, call.access, call.reporting, root_key, directories, lost=named.entry)
     if existing is None:
         return options
     call.reporting.note(f"the keys of {existing.model.name} will open this repository")

@@ -16,6 +16,7 @@ from backstay.cluster.certificates import Action, Algorithm, PkiOptions, PkiPlan
 from backstay.cluster.certificates import write_certificates as write
 from backstay.doctor.pki import ShownCertificate, check_directory
 from backstay.durable import LocalDisk
+from backstay.durable.git_trees import require_outside_git
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import quoted
@@ -76,6 +77,8 @@ def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, ke
     named = tuple(part for part in hosts.split(",") if part.strip())
     options = PkiOptions(directory.absolute(), named, days, ca_days, Algorithm(key_algorithm), renew)
     plan = make_plan(options, call.now())
+    if all(certificate.action is Action.CREATE for certificate in plan.certificates):
+        require_outside_git(directory, "DIR")  # an existing PKI must stay repairable, for example under etckeeper
     if not call.dry_run:
         write(plan, LocalDisk(), os.urandom)
     for notice in plan.notices:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -15,12 +14,17 @@ from backstay.cli.options.repository import RepositoryCall, kits_option, reposit
 from backstay.cli.output.copies import warn_of_failures
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import fitted, paragraph
+from backstay.cli.output.next_steps import keys_advice
 from backstay.cli.output.tables import bullets, pairs
+from backstay.config.search_path import NAME
+from backstay.durable.git_trees import require_outside_git
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
 from backstay.repository.trust.key_replacement import Replaced
 from backstay.resolve.key_replacement import NewKey, ReplacementPlan, plan_replacement, replace_in_all, settings_with
 from backstay.resolve.kits import NEW_KEYS, Kits
+from backstay.resolve.secret_directory import prepare_secret_directory, secret_directory
+from backstay.runtime import file_status
 from backstay.text.plural import counted, enumerated
 
 _STAYS_WITH_PERSON = (
@@ -43,7 +47,8 @@ _STAYS_WITH_PERSON = (
     "--keys",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help=f"The directory for the new keys. Default: {NEW_KEYS}, beside backstay.toml.",
+    help=f"The directory for the new keys. Default: {NEW_KEYS}, beside backstay.toml, or in the state directory if that "
+    "file is in a git working tree.",
 )
 @copies_argument(most_following=None)
 @click.argument("names", nargs=-1, metavar="[KEY]...")
@@ -59,8 +64,12 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
     """
     kits = Kits(root_key)
     copies = call.all_copies()
-    directory = (keys or _beside_configuration(call)).absolute()
+    state = copies.access_to(copies.names[0]).state_directory
+    directory = (keys or _default_directory(call, state)).absolute()
     plan = plan_replacement(copies, kits, names, directory, passphrase=call.access.passphrase, now=call.now())
+    new_files = [key.file for key in plan.keys if key.file is not None and not file_status.exists(key.file)]
+    if keys is not None and new_files:
+        require_outside_git(keys, "--keys")
     if call.dry_run:
         call.show(_as_data(plan, {}), lambda: f"{_plan_text(plan)}\n\nNothing was changed.")
         return warn_of_failures(copies, call.reporting, "would keep the old keys")
@@ -69,8 +78,9 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
         with fitted(sys.stderr, call.environment):
             question = f"{_plan_text(plan)}\n{away}\nReplace these keys?"
         call.confirm(question)
+    prepare_secret_directory(directory, state)
     with call.progress() as progress:
-        results = replace_in_all(copies, plan, kits, progress)
+        results = replace_in_all(copies, plan, kits, progress, call.now())
     remains = list(_remains(plan, results, call))
     is_complete = not remains and not copies.failures
     call.show(_as_data(plan, results), lambda: _result_text(plan, results, is_complete=is_complete))
@@ -83,10 +93,12 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
     return ExitStatus.OK if is_complete else ExitStatus.WARNINGS
 
 
-def _beside_configuration(call: RepositoryCall) -> Path:
-    with suppress(errors.ConfigurationNotFound):
-        return call.access.configuration_file().resolve().with_name(NEW_KEYS)
-    return Path(NEW_KEYS)
+def _default_directory(call: RepositoryCall, state: Path) -> Path:
+    try:
+        file = call.access.configuration_file()
+    except errors.ConfigurationNotFound:
+        file = Path(NAME)
+    return secret_directory(file, state) / NEW_KEYS
 
 
 def _name(key: NewKey) -> str:
@@ -126,7 +138,7 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
     rows += [("Other readers", ", ".join(plan.other_readers) or "none"), ("Trusted hosts", ", ".join(plan.hosts))]
     parts = [pairs(rows), f"Whoever had the old keys still has:\n{bullets(stays)}"]
     if away := [_advice(key) for key in plan.keys if key.file is not None]:
-        parts.append(f"These keys must leave this host:\n{bullets(away)}")
+        parts.append(keys_advice(away))
     hosts = sorted({host for result in results.values() for host in result.hosts})
     if plan.new_kit is not None and len(hosts) > 1:
         # Until a host has read the repositories, somebody with the old kit could put the old documents back unnoticed.

@@ -11,6 +11,7 @@ from typing import NamedTuple
 import click
 
 from backstay import errors
+from backstay.backups.agent.key_custody import KeyCustody
 from backstay.backups.companions.recovery_kit import second_key_findings
 from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, repository_command
@@ -21,11 +22,19 @@ from backstay.crypto.key_slots import SlotIdentity
 from backstay.crypto.signatures import SigningKey
 from backstay.errors import ExitStatus
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.notes.recipient_proofs import EpochProof, KeyProof, RecipientProof, prove, put_proof
+from backstay.repository.notes.recipient_proofs import (
+    EpochProof,
+    KeyProof,
+    RecipientProof,
+    last_proven,
+    prove,
+    put_proof,
+)
 from backstay.repository.points.companions import companions_of
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedRecipient
+from backstay.resolve.key_files import PASTED, STANDARD_INPUT, is_standard_input
 from backstay.resolve.kits import read_kit_file
 from backstay.resolve.repositories import Access, asked_identities, state_of
 
@@ -33,6 +42,7 @@ from backstay.resolve.repositories import Access, asked_identities, state_of
 @repository_command(
     examples="""
     backstay recipient test --identity recovery.txt
+    sudo backstay recipient test --identity -
     backstay recipient test /mnt/backups --identity recovery.txt --root-key recovery.txt
     backstay recipient test s3://bucket/etcd --identity kms --dry-run
     """,
@@ -42,7 +52,7 @@ from backstay.resolve.repositories import Access, asked_identities, state_of
     "--root-key",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="Sign the result with the root key in FILE; needed if REPO does not trust this host.",
+    help="Sign the result with the root key in FILE if REPO does not trust this host.",
 )
 @copies_argument()
 def command(call: RepositoryCall, *, root_key: Path | None) -> int:
@@ -52,6 +62,9 @@ def command(call: RepositoryCall, *, root_key: Path | None) -> int:
     The command opens one backup of each day. The result is stored with its date, and `recipient list` and `kit` show
     it; --dry-run stores nothing. The exit status is 7 if one of the given key files cannot decrypt a backup. A further copy that
     is away, or has other keys, gets only a warning.
+
+    To clear the `keys-on-host` warning, test a copy of the keys: run this command on another machine, or paste or pipe the copy
+    into it with `--identity -`.
     """
     copies = call.all_copies()
     tests = copies.run_in_repositories(
@@ -87,7 +100,22 @@ def _test(call: RepositoryCall, opened: Repository, access: Access, root_key: Pa
                 call.reporting.note(finding.sentence, code=finding.code)
     proof = KeyProof(call.now(), tuple(_summary(recipient, epochs) for recipient, epochs in tried if epochs))
     is_recorded = not call.dry_run and bool(proof.recipients) and _store(call, opened, proof, access, root_key)
+    if not call.dry_run:
+        _remember_piped_copies(proof, opened, access)
     return _Test(tried, _foreign_files(opened, access), is_recorded)
+
+
+def _remember_piped_copies(proof: KeyProof, opened: Repository, access: Access) -> None:
+    """Record the keys that passed the test and were pasted or piped, because they have a copy outside this host."""
+    custody = KeyCustody(access.state_directory)
+    piped = [
+        identities for name, identities in access.identities_by_file().items() if name in (*STANDARD_INPUT, PASTED)
+    ]
+    if not piped or any(is_standard_input(file.path) for file in custody.files()):
+        return
+    publics = {identity.public for identity in piped[0]}
+    copies = {recipient.id for recipient in opened.trust.recipients if recipient.public in publics}
+    custody.remember_tested(copies.intersection(last_proven([proof])))
 
 
 def _store(call: RepositoryCall, opened: Repository, proof: KeyProof, access: Access, root_key: Path | None) -> bool:
@@ -142,12 +170,12 @@ def _foreign_files(repository: Repository, access: Access) -> list[str]:
 
 
 def _signing_key(repository: Repository, access: Access, root_key: Path | None) -> SigningKey | None:
-    if root_key is not None:
-        return read_kit_file(root_key).keys.root
+    """Return this host's key if it is trusted. A signature by the root key therefore means that another machine ran the test."""
+    root = None if root_key is None else read_kit_file(root_key).keys.root
     state = state_of(access, repository)
     key = state.signing_key() if state.has_signing_key() else None
     writer = repository.trust.writer(key.public) if key is not None else None
-    return key if writer is not None and writer.revoked is None else None
+    return key if writer is not None and writer.revoked is None else root
 
 
 def _summary(recipient: TrustedRecipient, epochs: list[EpochProof]) -> RecipientProof:

@@ -28,7 +28,7 @@ from backstay.cli.output.findings import findings_table
 from backstay.cli.output.line_wrap import is_screen, paragraph
 from backstay.cli.output.tables import Cell, columns, pairs, printable
 from backstay.cli.output.times import day, moment, time_cell
-from backstay.errors.findings import Finding
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, suggest
 from backstay.errors.timeouts import is_timeout
 from backstay.history.events import Event, joined, one_per_event
@@ -206,7 +206,8 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
     if encrypted := [copy for copy in cluster.copies if copy.state and copy.state.is_encrypted]:
         yield "Secret key", _key_use(encrypted)
     for note in (finding for finding in cluster.findings if finding.code == KEYS_ON_HOST.code):
-        yield "Still here", f"{note.evidence}; keys belong on another machine"
+        if note.severity is Severity.NOTE:
+            yield "Still here", f"{note.evidence}; keys belong on another machine"
     if store_keys := sorted({name for copy in cluster.copies if copy.state for name in copy.state.store_keys}):
         yield "Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"
     if cluster.promised is not None:
@@ -274,7 +275,7 @@ def _key_use(copies: Sequence[CopyStatus]) -> str:
     """Drills use the host's own key, so they do not show that anybody still has the secret key."""
     used = {copy.name: copy.state.key_used for copy in copies if copy.state and copy.state.key_used}
     if not used:
-        return f"not tested yet: `{suggest(OWN, 'backstay recipient test {} --identity FILE', copies[0].name)}`"
+        return f"not tested yet: `{suggest(OWN, 'backstay recipient test {} --identity -', copies[0].name)}`"
     text = f"last opened a backup on {day(max(used.values()))}"
     untested = [copy.name for copy in copies if copy.name not in used]
     return f"{text}; not tested yet with {', '.join(untested)}" if untested else text

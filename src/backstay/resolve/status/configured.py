@@ -7,14 +7,15 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.agent.alert_receivers import VARIABLE, Receiver, read_receivers
+from backstay.backups.agent.alert_receivers import VARIABLE
+from backstay.backups.agent.alert_references import Resolved, resolve_receivers
 from backstay.backups.agent.alerts import read_etcd_health
 from backstay.backups.agent.auth_changes import read_auth_memory
 from backstay.backups.agent.destination import CopyState
@@ -63,8 +64,7 @@ def configured_statuses(
 
     def status(configured: Cluster, wiring: Wiring) -> ClusterStatus:
         verdict = cluster_status(configured, promised_to(configured, scale), wiring)
-        findings = (*verdict.findings, *keys_on_host(configured, Path(wiring.access.config)))
-        return replace(verdict, findings=findings, deletions=deletion_summary(configured, wiring.access))
+        return replace(verdict, deletions=deletion_summary(configured, wiring.access))
 
     return for_each_cluster(files, cluster, access, reporter, status)
 
@@ -144,7 +144,12 @@ def cluster_status(
     reports = read_reports(wiring.access.state_directory, cluster.name)
     has_backed_up = has_run or bool(reports)  # a backup by hand leaves only its report
     auth = read_auth_memory(wiring.access.state_directory, cluster.name)
+    is_observer = not (is_own_run or has_backed_up or unstarted or has_timer(cluster, wiring.access))
+    receivers, unresolved = _receivers(wiring.access)
+    broken = [problem.as_finding() for problem in unresolved if is_own_run or not (is_observer or problem.is_denied)]
+    states = [status.state for status in statuses if status.state is not None]
     host = HostState(
+        setup=(*keys_on_host(cluster, wiring.access, states, now, is_observer=is_observer), *broken),
         auth_change=None if auth is None else auth.change,
         problems=(*unstarted, *problems_of_host(cluster, wiring.access.state_directory, memory, is_running=is_running)),
         lacking=tuple(_lacking(copies)),
@@ -155,15 +160,14 @@ def cluster_status(
         etcd=_etcd_health(cluster, wiring.access.state_directory),
         accepted_codes=cluster.accept_warnings,
         configured=_time_of_configuration(wiring.access),
-        is_observer=not (is_own_run or has_backed_up or unstarted or has_timer(cluster, wiring.access)),
+        is_observer=is_observer,
     )
     status = judge(cluster.name, promise, statuses, now, next_start, host)
-    receivers = list(_receivers(wiring.access))
     return replace(
         status,
         findings=status.findings if timer is None else (*status.findings, timer),
         config=wiring.config,
-        has_alert=bool(receivers) if wiring.access.configuration is not None else None,
+        has_alert=bool(receivers or unresolved) if wiring.access.configuration is not None else None,
         undelivered=tuple(read_undelivered(wiring.access.state_directory, receivers)),
     )
 
@@ -186,15 +190,15 @@ def kept_changes(cluster: Cluster, state: Path) -> dict[str, status_files.Archiv
     return {name: reports[name] for name in cluster.places if name in reports}
 
 
-def _receivers(access: Access) -> Iterator[Receiver]:
-    """Who gets the alerts. The variable may be among those that `deploy systemd` has saved for the units."""
+def _receivers(access: Access) -> Resolved:
+    """Return the alert receivers. The variable may be among those that `deploy systemd` has saved for the units."""
     if access.configuration is None:
-        return
+        return Resolved((), ())
     variable = access.for_recovery(access.root).environment.get(VARIABLE)
-    addresses = (variable,) if variable else access.configuration.receivers
-    for address in addresses:
-        with contextlib.suppress(ValueError):  # an invalid address tells nobody
-            yield from read_receivers([address])
+    try:
+        return resolve_receivers((variable,) if variable else access.configuration.receivers)
+    except ValueError:  # only the variable can be invalid
+        return Resolved((), ())
 
 
 def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_running: bool) -> tuple[Problem, ...]:

@@ -1,28 +1,134 @@
-"""Notes the secret keys that are still beside backstay.toml, where `config init` has written them."""
+"""Checks that the backups of a cluster would still be readable after the loss of this host, and with it of its private keys."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
+from datetime import datetime
 from pathlib import Path
 
+from backstay.backups.agent.destination import CopyState
+from backstay.backups.agent.key_custody import KeyCustody, KeyFile, review
+from backstay.backups.deploy.installed_options import installed_options
+from backstay.backups.deploy.systemd_install import UNITS
 from backstay.config.model import Cluster
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.durable.state_directory import StateDirectory
+from backstay.errors.findings import Finding, Route, Severity, declare
+from backstay.errors.suggest import advice
+from backstay.resolve.kits import KIT_FILE, NEW_KEYS, OPERATOR_FILE, kit_files_in
+from backstay.resolve.repositories import Access
+from backstay.resolve.secret_directory import secret_directories
+from backstay.text.plural import enumerated
 
+_ACKNOWLEDGE = 'add "keys-on-host" to `accept_warnings` in backstay.toml'
 KEYS_ON_HOST = declare(
     "keys-on-host",
-    Severity.NOTE,
-    "Secret keys are still beside backstay.toml. An intruder on this host can read every backup, and if the host is lost, its "
-    "keys are lost with it.",
-    "move them to another machine. A command that needs a key asks for it, or reads it from a pipe with `--identity -`",
+    Severity.WARNING,
+    "The recovery kit or operator.key is on the host that is backed up, and no copy of the current keys has been tested. If the "
+    "host is lost, the backups may be unreadable. This is a note during the first day after set-up, and after a copy has been "
+    "tested. Deleting the files does not clear the warning.",
+    "copy the keys to another machine, and test the copy by pasting or piping it into `sudo backstay recipient test --identity -` "
+    f"on this host. Only then delete the originals. To acknowledge the risk instead, {_ACKNOWLEDGE}",
+    Route(is_immediate=True),
+)
+_AFTER_DELETION = (
+    "test your copy by pasting or piping it into `sudo backstay recipient test --identity -` on this host. If there is no copy, "
+    "run `backstay config init` with new locations, because the existing backups cannot be decrypted without this host. To "
+    f"acknowledge the risk instead, {_ACKNOWLEDGE}"
+)
+_AFTER_TEST = (
+    "a copy has been tested, so delete these files: an attacker on this host could decrypt every backup with them"
 )
 
 
-def keys_on_host(cluster: Cluster, configuration_file: Path) -> Iterator[Finding]:
-    """One note about all such files. They are not read."""
-    directory = configuration_file.resolve().parent  # /etc/backstay may have only a link
-    names = {"operator.key", "recovery-kit.txt", "new-keys/operator.key", "new-keys/recovery-kit.txt"}
-    names.update(f"recovery-{entry.name}.txt" for entry in cluster.repositories)
-    names.update(entry.identity.name for entry in cluster.repositories if entry.identity is not None)
-    if found := sorted(name for name in names if os.path.isfile(directory / name)):
-        yield KEYS_ON_HOST.at(f"beside {configuration_file.name}", ", ".join(found))
+def keys_on_host(
+    cluster: Cluster, access: Access, states: Sequence[CopyState], now: datetime, *, is_observer: bool
+) -> Iterator[Finding]:
+    """Yield at most one finding about the key files of `cluster`, and update what this host remembers about them.
+
+    `states` are those of the repositories that could be read. An observer is not backed up, so keys are safe there.
+    """
+    if access.configuration is None or access.configuration.file is None:
+        return
+    configuration_file = access.configuration.file
+    custody = KeyCustody(access.state_directory)
+    encrypted = [state for state in states if state.is_encrypted]
+    known, present = _key_files(cluster, access, configuration_file, custody, encrypted)
+    if is_observer or not encrypted:
+        yield from _note(present, configuration_file, "")
+        return
+    if os.path.islink(configuration_file.with_name("..data")):
+        # In a ConfigMap, so this pod cannot see whether the files that were created on its node still exist.
+        present.update(file.path for file in known)
+    has_tested_copy = _has_tested_copy(custody, encrypted)
+    files = review(known, present, now, has_tested_copy=has_tested_copy)
+    custody.update(known, files)
+    reported = [file for file in files if file.is_reported]
+    if reported and KEYS_ON_HOST.code not in cluster.accept_warnings:
+        yield _warning(cluster.name, reported, present)
+    else:
+        yield from _note(present, configuration_file, _AFTER_TEST if has_tested_copy else "")
+
+
+def _key_files(
+    cluster: Cluster, access: Access, configuration_file: Path, custody: KeyCustody, states: Sequence[CopyState]
+) -> tuple[list[KeyFile], set[str]]:
+    """Return the remembered key files of `cluster`, and the paths of its key files that exist now."""
+    recipients = {recipient for state in states for recipient in state.recipients}
+    needed = _maintenance_identities(cluster, access)
+    usual = _usual_paths(cluster, configuration_file, access.state_directory) - needed
+    remembered = [file for file in custody.files() if file.path not in needed]
+    known = [file for file in remembered if file.path in usual or not recipients.isdisjoint(file.recipients)]
+    paths = usual.union(file.path for file in known)
+    return known, set(filter(os.path.isfile, paths))
+
+
+def _has_tested_copy(custody: KeyCustody, states: Sequence[CopyState]) -> bool:
+    """Check whether every repository has a current recipient with a tested copy. Test results expire, so they are remembered."""
+    elsewhere = {recipient for state in states for recipient in state.tested_elsewhere}
+    custody.remember_tested(elsewhere)
+    tested = custody.tested() | elsewhere
+    return all(not tested.isdisjoint(state.recipients) for state in states)
+
+
+def _usual_paths(cluster: Cluster, configuration_file: Path, state: Path) -> set[str]:
+    """Return the paths at which backstay saves keys by default, and those that backstay.toml specifies."""
+    identities = [entry.identity for entry in cluster.repositories if entry.identity is not None]
+    directories = secret_directories(configuration_file, state)
+    names = {OPERATOR_FILE, KIT_FILE, f"{NEW_KEYS}/{OPERATOR_FILE}", *(identity.name for identity in identities)}
+    kits = kit_files_in([*directories, *(identity.parent for identity in identities)], cluster.places)
+    paths = [*identities, *kits, *(directory / name for directory in directories for name in names)]
+    return set(map(os.path.realpath, paths))
+
+
+def _maintenance_identities(cluster: Cluster, access: Access) -> set[str]:
+    """Return the paths of the key that this host needs as a maintenance host."""
+    of_unit = installed_options(cluster.name, access.root / UNITS).identity
+    if of_unit:
+        return {os.path.realpath(of_unit)}
+    if not os.path.exists(StateDirectory(access.state_directory).cluster(cluster.name).lock(is_maintainer=True)):
+        return set()
+    return {os.path.realpath(entry.identity) for entry in cluster.repositories if entry.identity is not None}
+
+
+def _warning(cluster: str, reported: Sequence[KeyFile], present: Collection[str]) -> Finding:
+    remaining = [file for file in reported if file.path in present]
+    shown = remaining or reported
+    names = enumerated(dict.fromkeys(os.path.basename(file.path) for file in shown))
+    directories = enumerated(dict.fromkeys(os.path.dirname(file.path) for file in shown))
+    if remaining:
+        evidence = f"losing this host could make the backups unreadable, because no copy of {names} in {directories} was tested"
+        return KEYS_ON_HOST.at(cluster, evidence)
+    evidence = f"the backups may be unreadable, because {names} disappeared from {directories} before a copy was tested"
+    return KEYS_ON_HOST.at(cluster, evidence, remedy=advice(_AFTER_DELETION))
+
+
+def _note(present: Collection[str], configuration_file: Path, remedy: str) -> Iterator[Finding]:
+    if not present:
+        return
+    prefix = f"{configuration_file.resolve().parent}/"
+    subject = (
+        f"beside {configuration_file.name}" if all(path.startswith(prefix) for path in present) else "on this host"
+    )
+    names = ", ".join(path.removeprefix(prefix) for path in sorted(present))
+    yield Finding(KEYS_ON_HOST.code, Severity.NOTE, subject, names, advice(remedy or KEYS_ON_HOST.remedy))

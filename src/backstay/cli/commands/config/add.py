@@ -17,14 +17,16 @@ from backstay.cli.output.next_steps import next_commands
 from backstay.cli.output.tables import pairs
 from backstay.config.parser import load, read
 from backstay.config.template import with_repository
-from backstay.durable import LocalDisk, rewrite, write_durable
+from backstay.durable import LocalDisk, rewrite
+from backstay.durable.git_trees import require_outside_git
 from backstay.errors.suggest import advice
 from backstay.resolve.clusters import host_root
 from backstay.resolve.configured_keys import setup_keys
 from backstay.resolve.kits import kit_file_name
-from backstay.resolve.new_repository import make_repository
+from backstay.resolve.new_repository import make_repository, remember_key_files
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.secret_directory import save_secret, secret_directories, secret_directory
 from backstay.resolve.storage_credentials import SOURCE, access_to_side
 from backstay.resolve.timer_credentials import TimerCredentials, access_to_new_location
 from backstay.runtime import file_status
@@ -54,7 +56,8 @@ _BY_HAND = "add the repository to the file yourself, and create it with `backsta
     "--keys",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="The directory for the new recovery kit. Default: the directory of backstay.toml.",
+    help="The directory for the new recovery kit. Default: the directory of backstay.toml, or the state directory if that file "
+    "is in a git working tree.",
 )
 @set_up_kit_option
 @single_writer_option
@@ -74,11 +77,14 @@ def command(
     chosen = named_cluster(configuration, cluster, file)
     ((name, location),) = named_locations([target], configuration.repositories).items()
     access = Access.from_arguments((), call.environment).of(configuration)
-    directory = (keys or file.parent).absolute()
+    if keys is not None:
+        require_outside_git(keys, "--keys")
+    directory = (keys or secret_directory(file, access.state_directory)).absolute()
+    searched = [directory] if keys else secret_directories(file, access.state_directory)
     of_others = access
     for other in chosen.places.values():
         of_others = access_to_side(of_others, SOURCE, other, location)
-    existing = setup_keys(chosen.repositories, of_others, call.reporting, root_key, directory)
+    existing = setup_keys(chosen.repositories, of_others, call.reporting, root_key, searched)
     if existing is None:
         raise errors.KEY_UNAVAILABLE.error(
             f"this user writes to no encrypted repository of `{chosen.name}` that answers, so there are no keys to take over",
@@ -93,8 +99,9 @@ def command(
             next_step="specify another name with `--to NAME=REPO`, or another directory with --keys",
         )
 
-    def save_kit(_: Founded, kit_text: str) -> None:
-        write_durable(LocalDisk(), kit, kit_text.encode())
+    def save_kit(made: Founded, kit_text: str) -> None:
+        save_secret(kit, kit_text, access.state_directory)
+        remember_key_files([kit], made, access)
 
     labels = [recipient.label for recipient in existing.recipients if not is_of_kit(recipient)]
     rows = [

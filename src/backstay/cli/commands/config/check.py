@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import stat
 from collections.abc import Iterator
 from pathlib import Path
 
 import click
 
 from backstay import errors
+from backstay.backups.agent.alert_receivers import VARIABLE
+from backstay.backups.agent.alert_references import is_secret, resolve_receivers
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import chosen_file, chosen_files, config_option, switch_option
 from backstay.cli.output.json_yaml import Plain
@@ -22,6 +25,7 @@ from backstay.errors.findings import catalogue
 from backstay.errors.suggest import OWN, suggest
 from backstay.policy.effect import burst_warning
 from backstay.runtime import file_status
+from backstay.text.file_references import POD_SECRETS
 from backstay.text.plural import counted
 
 
@@ -64,7 +68,12 @@ def _checked(path: Path, call: Call) -> Reading:
     reading = check_file(path)
     if reading.configuration is None:
         return reading
-    if mistakes := (*_wrong_keys(path, reading.configuration, call), *_wrong_codes(path, reading.configuration)):
+    mistakes = (
+        *_wrong_references(path, reading.configuration, call),
+        *_wrong_keys(path, reading.configuration, call),
+        *_wrong_codes(path, reading.configuration),
+    )
+    if mistakes:
         return Reading(configuration=None, mistakes=mistakes)
     for cluster in reading.configuration.clusters.values():
         if burst := burst_warning(cluster.tier):
@@ -72,6 +81,31 @@ def _checked(path: Path, call: Call) -> Reading:
         if unkept := unkept_changes(cluster):
             call.reporting.warn(f"{path}: {cluster.name}: {unkept}")
     return reading
+
+
+def _wrong_references(path: Path, configuration: Configuration, call: Call) -> Iterator[Mistake]:
+    """Yield the references in `alert` that cannot be resolved. Warn about secrets that other users can read."""
+    if any(map(is_secret, configuration.receivers)) and path.stat().st_mode & (stat.S_IRGRP | stat.S_IROTH):
+        deploy = suggest(OWN, "sudo backstay deploy systemd --start")
+        call.reporting.warn(
+            f"{path}: other users can read the secret in `alert`. `{deploy}` moves it to a file with mode 0600, or you can do "
+            'that yourself and write alert = "file:PATH"'
+        )
+    for problem in resolve_receivers(configuration.receivers).unresolved:
+        if problem.is_denied:
+            call.reporting.warn(f"the alert receiver in {problem.file} was not checked: {problem.why}")
+        elif problem.file.is_relative_to(POD_SECRETS) and "KUBERNETES_SERVICE_HOST" not in call.environment:
+            call.reporting.note(
+                f"the alert receiver in {problem.file} was not checked, because only the pods have that file"
+            )
+        else:
+            yield Mistake(
+                line=line_of(lines_of_keys(text_with_newlines(path.read_bytes())), ("alert",)),
+                key="alert",
+                problem=f"{problem.file} cannot be used: {problem.why}",
+                expected="a file that contains one receiver, such as a webhook URL",
+                suggestion="write the receiver to that file, with mode 0600, or correct the path",
+            )
 
 
 def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterator[Mistake]:
@@ -132,14 +166,15 @@ def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:
     access = Access.from_arguments((), call.environment).of(configuration)
     access = access.for_recovery(access.root)
     receivers = chosen_receivers(configuration, access.environment)
-    if not receivers:
+    unread = () if access.environment.get(VARIABLE) else resolve_receivers(configuration.receivers).unresolved
+    if not receivers and not unread:
         raise errors.USAGE.error(
             "the configuration has no receiver for alerts",
             next_step='add the line alert = "ops@example.org" at the beginning of the file, above all [sections]',
         )
     clusters = ", ".join(configuration.clusters) or "no cluster"
     were_sent = [send_test(receiver, clusters, access, call.reporting) for receiver in receivers]
-    return ExitStatus.OK if all(were_sent) else ExitStatus.WARNINGS
+    return ExitStatus.OK if all(were_sent) and not unread else ExitStatus.WARNINGS
 
 
 def _reading_plain(path: Path, reading: Reading) -> dict[str, Plain]:

@@ -11,7 +11,8 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.backups.agent.alert_receivers import NO_ALERT, VARIABLE, read_receivers
+from backstay.backups.agent.alert_receivers import NO_ALERT, VARIABLE
+from backstay.backups.agent.alert_references import resolve_receivers
 from backstay.backups.companions.gaps import gaps, layout_for
 from backstay.backups.companions.paths import KUBELET_INSTANCE
 from backstay.backups.create.init import new_recipient
@@ -23,9 +24,9 @@ from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import connection_options
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.next_steps import next_commands
+from backstay.cli.output.next_steps import keys_advice, next_commands
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import bullets, pairs
+from backstay.cli.output.tables import pairs
 from backstay.config import values
 from backstay.config.parser import read
 from backstay.config.problems import Wrong
@@ -34,17 +35,20 @@ from backstay.config.template import ClusterSettings, text_of
 from backstay.config.tiers import COUNTS
 from backstay.daemon.alerts import send_test
 from backstay.durable import LocalDisk, translated, write_durable
+from backstay.durable.git_trees import require_outside_git
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import Command, advice, fragment
 from backstay.etcd.transport.diagnosis import unexpected_tls
 from backstay.policy.effect import burst_warning, describe_changes, describe_kept, describe_schedule
 from backstay.policy.tiers import BUILT_IN, Tier
+from backstay.resolve.alert_files import AlertFiles, plan_alert_files, require_resolved
 from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.kits import kit_file_name
+from backstay.resolve.kits import OPERATOR_FILE, kit_file_name
 from backstay.resolve.manual_etcd import remember_start
 from backstay.resolve.new_repository import Keys, has_repositories, make_repositories
 from backstay.resolve.repositories import Access
+from backstay.resolve.secret_directory import prepare_secret_directory, secret_directory
 from backstay.resolve.timer_credentials import TimerCredentials
 from backstay.runtime import file_status, machine, native
 from backstay.text.time_zones import local_zone_name
@@ -126,7 +130,8 @@ def _given_counts(
     "--keys",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="The directory for the new secret keys. Default: the directory of FILE.",
+    help="The directory for the new secret keys. Default: the directory of FILE, or the state directory if FILE is in a git "
+    "working tree.",
 )
 @click.option(
     "--alert",
@@ -168,7 +173,8 @@ def command(
 
     The command also writes operator.key, and the recovery kit under the name of each repository. These files decrypt the backups,
     so move them off this host; the daily drill works without them. The command overwrites no file. Without --to, it asks questions.
-    With --alert, it sends a test message. A repetition with the same options changes nothing.
+    With --alert, it sends a test message, and saves a webhook URL in a separate file that only you can read.
+    A repetition with the same options changes nothing.
     The credentials of the storages are saved for the timer, in /etc/backstay/backstay-CLUSTER.env.
 
     To create only a repository, or to choose its keys yourself, use `backstay init`.
@@ -179,9 +185,10 @@ def command(
     reached = _find_etcd(call, connection)
     if not places:
         places, cluster, tier, alert = _asked(cluster, tier or (_TIER if changes else ""), alert)
-    directory = (keys or file.parent).absolute()
+    state = Access.from_arguments((), call.environment).state_directory
+    directory = (keys or secret_directory(file, state)).absolute()
     repositories = named_locations(places)
-    kept = Keys(directory / "operator.key", {name: directory / kit_file_name(name) for name in repositories})
+    kept = Keys(directory / OPERATOR_FILE, {name: directory / kit_file_name(name) for name in repositories})
     settings = _cluster_settings(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
     settings = replace(settings, changes=changes, keeps_changes=not (archive or no_archive))
     settings = _with_host_settings(settings, alert, metrics_dir, call.environment)
@@ -190,6 +197,9 @@ def command(
         _confirm_repetition(call, setup, recipients)
         return
     _refuse_existing_keys(kept)
+    if keys is not None:
+        require_outside_git(keys, "--keys")
+    require_resolved(settings.receivers)
     if burst := burst_warning(setup.tier):
         call.reporting.warn(burst)
     undeletable = () if call.dry_run else _create(call, setup, recipients, single_writer=single_writer)
@@ -212,6 +222,7 @@ class _Setup:
     lacking: Sequence[Finding]
     access: Access
     credentials: TimerCredentials
+    alerts: AlertFiles
 
 
 def _check_file(file: Path, places: Sequence[str]) -> None:
@@ -254,13 +265,13 @@ def _with_host_settings(
 def _plan(call: Call, file: Path, settings: ClusterSettings, keys: Keys, password: str | None) -> _Setup:
     """Raises `CONFIGURATION_INVALID` if the settings give no valid file."""
     settings, lacking = _with_companions(settings, host_root(call.environment))
-    of_earlier_release = text_of(replace(settings, keeps_changes=False))
-    text = text_of(settings)
-    if file_status.exists(file) and file.read_bytes() == of_earlier_release.encode():
-        text = of_earlier_release
+    inline = text_of(settings)
+    access = Access.from_arguments((), call.environment).of(read(inline.encode()).require(str(file)))
+    alerts = plan_alert_files(settings.receivers, secret_directory(file, access.state_directory))
+    text = text_of(replace(settings, receivers=alerts.settings))
     configuration = read(text.encode()).require(str(file))
     cluster = configuration.clusters[settings.cluster]
-    access = Access.from_arguments((), call.environment).of(configuration)
+    access = access.of(configuration)
     variables = {**call.environment, "BACKSTAY_PASSWORD": password} if password else call.environment
     return _Setup(
         file=file,
@@ -271,6 +282,7 @@ def _plan(call: Call, file: Path, settings: ClusterSettings, keys: Keys, passwor
         lacking=lacking,
         access=access,
         credentials=TimerCredentials(file, configuration, cluster, replace(access, environment=variables)),
+        alerts=alerts,
     )
 
 
@@ -278,12 +290,22 @@ def _confirm_repetition(call: Call, setup: _Setup, recipients: Sequence[tuple[st
     """Say that everything exists already. Raises `TARGET_EXISTS` if it does not, or has other settings."""
     publics = (public for _, public in recipients)
     locations = setup.settings.repositories.values()
-    if setup.file.read_bytes() != setup.text.encode() or not has_repositories(locations, publics, setup.access):
+    if not _has_same_settings(setup) or not has_repositories(locations, publics, setup.access):
         raise _exists_error(setup.file)
     call.show(
         _as_data(setup, is_written=False),
         lambda: f"{setup.file} and its repositories already exist with these settings; nothing was changed",
     )
+
+
+def _has_same_settings(setup: _Setup) -> bool:
+    """Check whether the existing file was written by this command with the same options, possibly by an earlier release."""
+    existing = read(setup.file.read_bytes()).configuration
+    if existing is None or resolve_receivers(existing.receivers) != resolve_receivers(setup.settings.receivers):
+        return False
+    settings = replace(setup.settings, receivers=existing.receivers)
+    texts = (text_of(settings), text_of(replace(settings, keeps_changes=False)))
+    return any(read(text.encode()).configuration == existing for text in texts)
 
 
 def _refuse_existing_keys(keys: Keys) -> None:
@@ -305,13 +327,15 @@ def _create(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]], *,
             setup.file.parent.mkdir(exist_ok=True)
     if (conflict := setup.credentials.conflict()) is not None:
         call.reporting.warn(f"{conflict}; {conflict.next_step}")
+    prepare_secret_directory(setup.keys.operator.parent, setup.access.state_directory)
     undeletable = make_repositories(
         repositories, setup.keys, setup.access, call.reporting, recipients=recipients, single_writer=single_writer
     )
     tell_shared_disk(repositories, host_root(call.environment), call.reporting)
+    setup.alerts.save(setup.access.state_directory, call.reporting)
     write_durable(LocalDisk(), setup.file, setup.text.encode(), mode=0o644)  # other users may read it: it has no secret
     setup.credentials.save(call.reporting)
-    for receiver in read_receivers(setup.settings.receivers):
+    for receiver in resolve_receivers(setup.settings.receivers).receivers:
         send_test(receiver, setup.settings.cluster, setup.access, call.reporting)
     return undeletable
 
@@ -499,4 +523,4 @@ def _as_text(call: Call, setup: _Setup, following: Sequence[Command], undeletabl
         *(f"{path} is the same recovery kit: move it away too, or delete it" for path in same),
     ]
     commands = "\n".join(f"  {next_command}" for next_command in following)
-    return f"{pairs(rows)}\n\nThese keys must leave this host:\n{bullets(away)}\n\nNext:\n{commands}"
+    return f"{pairs(rows)}\n\n{keys_advice(away)}\n\nNext:\n{commands}"

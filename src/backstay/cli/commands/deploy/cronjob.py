@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -11,10 +12,12 @@ import click
 from click.core import ParameterSource
 
 from backstay import errors
+from backstay.backups.agent.alert_references import resolve_receivers
+from backstay.backups.deploy.alert_secret import AlertSecret, alert_secret
 from backstay.backups.deploy.deployment import Deployment, cron_text
 from backstay.backups.deploy.kubernetes import cronjob_objects
 from backstay.backups.deploy.pod import FILES, SERVICE_USER, SYSTEM, PodOptions, ServiceOptions
-from backstay.cli.commands.deploy.manifests import manifest_name, manifest_text, manifests_heading
+from backstay.cli.commands.deploy.manifests import create_alerts_secret, manifest_name, manifest_text, manifests_heading
 from backstay.cli.commands.deploy.output import deliver, directory_option
 from backstay.cli.commands.deploy.service import checked_service, secret_key
 from backstay.cli.context import Call, own_command
@@ -24,6 +27,7 @@ from backstay.config.parser import load
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.formats.cron import first_times, longest_pause, read_schedule
 from backstay.formats.sizes import kubernetes_quantity
+from backstay.resolve.alert_files import replace_receivers, require_resolved
 from backstay.resolve.deployments import deployment_of
 from backstay.runtime import machine
 from backstay.text.values import span_text
@@ -201,7 +205,8 @@ def cronjob(
 ) -> None:
     """Print a CronJob that backs up the cluster from inside, with its ServiceAccount and ConfigMap, for `kubectl apply -f -`.
 
-    CLUSTER is a cluster in backstay.toml; the whole file goes into the ConfigMap. The pod runs on the nodes of etcd. It reads
+    CLUSTER is a cluster in backstay.toml; the file goes into the ConfigMap, with a reference to a Secret in place of each webhook
+    URL. The pod runs on the nodes of etcd. It reads
     certificates from its node, and keeps its state and local backups there. The output has no Secret; its first lines show how to
     create the Secrets that the pod needs. Nothing is applied. If backstay.toml sets `archive` for the cluster, the output also has
     a Deployment that stores every change.
@@ -212,6 +217,10 @@ def cronjob(
     deployment = deployment_of(
         chosen_file(config), cluster, state=state_dir, metrics=metrics_dir, default_state=Path(machine.SYSTEM_STATE)
     )
+    receivers = load(chosen_file(config)).receivers
+    alerts = alert_secret(receivers)
+    require_resolved([setting for setting in alerts.keys.values() if setting not in alerts.settings])
+    deployment = replace(deployment, configuration=replace_receivers(deployment.configuration, alerts.settings))
     tls = {"--cacert-secret": cacert_secret, "--cert-secret": cert_secret, "--key-secret": key_secret}
     service = ServiceOptions(
         etcd_image=etcd_image,
@@ -248,27 +257,37 @@ def cronjob(
         account_annotations=_pairs(account_annotation, "--account-annotation"),
         password=secret_key(password_secret, "--password-secret"),
         service=checked_service(deployment, service),
+        alerts_secret=f"{deployment.name}-alerts" if alerts.keys else "",
     )
     if options.schedule:
         _tell_schedule(options.schedule, deployment, call.reporting)
     _tell_changes_at_risk(options, deployment, call.reporting)
-    for alert in (receiver for receiver in load(chosen_file(config)).receivers if receiver.startswith("/")):
-        call.reporting.warn(
-            f"the pods can send alerts only if their image has the program `{alert.split()[0]}`; alerts by mail or web hook "
-            "need no program"
-        )
+    _describe_alerts(receivers, alerts, options, call.reporting)
     objects = cronjob_objects(deployment, options)
     if call.output is Format.JSON:
         call.show({"apiVersion": "v1", "kind": "List", "items": objects}, str)
         return
     documents = {manifest_name(manifest, deployment): manifest_text(manifest) for manifest in objects}
-    heading = manifests_heading(deployment, options)
+    heading = manifests_heading(deployment, options, alerts.keys)
     if directory is None:
         click.echo(f"{heading}---\n{deliver(documents, None, chr(10) + '---' + chr(10))}")
         return
     documents["cronjob.yaml"] = heading + documents["cronjob.yaml"]
     click.echo(deliver(documents, directory, ""))
     click.echo(f"\nNext: {suggest(ROUTINE, 'kubectl apply -f {}', directory)}")
+
+
+def _describe_alerts(receivers: Sequence[str], alerts: AlertSecret, options: PodOptions, reporting: Reporting) -> None:
+    """Explain what the pods need in order to send alerts."""
+    for receiver in resolve_receivers(receivers).receivers:
+        if receiver.command:
+            reporting.warn(
+                f"the pods can send alerts only if their image has the program `{receiver}`; alerts by mail or web hook need no "
+                "program"
+            )
+    if alerts.keys:
+        create = create_alerts_secret(options, alerts.keys)
+        reporting.note(f"the pods read their alert receivers from a Secret. If it does not exist yet, run `{create}`")
 
 
 def _pairs(texts: tuple[str, ...], option: str) -> dict[str, str]:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from backstay.backups.deploy.deployment import Deployment
 from backstay.backups.deploy.pod import FILES, KubernetesObject, PodOptions
 from backstay.errors.suggest import OWN, ROUTINE, Command, fragment, suggest
+from backstay.text.file_references import POD_SECRETS, referenced_file
 
 
 def manifest_name(manifest: KubernetesObject, deployment: Deployment) -> str:
@@ -27,7 +30,7 @@ def manifest_text(manifest: KubernetesObject) -> str:
     return yaml.dump(manifest, Dumper=Dumper, sort_keys=False, allow_unicode=True, width=120)
 
 
-def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
+def manifests_heading(deployment: Deployment, options: PodOptions, alert_keys: Mapping[str, str]) -> str:
     """The steps before `kubectl apply`, as comments."""
     where = fragment("-n {}", options.namespace)
     lines = [
@@ -45,6 +48,11 @@ def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
         lines += [
             "First create this Secret with the keys of your storage (other variables: docs/reference/storages.md):",
             _create_secret(options.secret, where, literals),
+        ]
+    if alert_keys:
+        lines += [
+            "Create this Secret with the alert receivers; replace each `...` with the matching entry of `alert`:",
+            f"  {create_alerts_secret(options, alert_keys)}",
         ]
     if options.signing_key_secret:
         lines.append(_create_secret(options.signing_key_secret, where, Command(" --from-file=signing.key")))
@@ -71,6 +79,19 @@ def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
     now = suggest(ROUTINE, "kubectl create job {} --from=cronjob/{} {}-now", where, deployment.name, deployment.name)
     lines.append(f"Try it at once:  {now}")
     return "".join(f"# {line}\n" for line in lines)
+
+
+def create_alerts_secret(options: PodOptions, keys: Mapping[str, str]) -> Command:
+    """Return the command that creates the Secret with the alert receivers. It contains paths, but no secret value."""
+    sources = []
+    for key, setting in keys.items():
+        file = referenced_file(setting)
+        if file is None or file.is_relative_to(POD_SECRETS):
+            sources.append(fragment(" --from-literal={}=...", key))
+        else:
+            sources.append(fragment(" --from-file={}={}", key, file))
+    template = "kubectl create secret generic {} -n {}{}"
+    return suggest(ROUTINE, template, options.alerts_secret, options.namespace, Command("".join(sources)))
 
 
 def _create_secret(name: str, namespace: Command, contents: Command) -> Command:

@@ -9,6 +9,7 @@ from pathlib import Path, PurePosixPath
 import click
 
 from backstay import errors
+from backstay.backups.agent.alert_references import is_secret
 from backstay.backups.deploy.installed_options import UnitOptions, installed_options, with_installed
 from backstay.backups.deploy.systemd import systemd_units
 from backstay.backups.deploy.systemd_install import UNITS
@@ -19,6 +20,7 @@ from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.config.parser import load
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import ROUTINE, advice, arguments, suggest
+from backstay.resolve.alert_files import require_resolved
 from backstay.resolve.clusters import host_root
 from backstay.resolve.deployments import deployment_of, host_path, key_services_of
 from backstay.resolve.repository_names import named_cluster
@@ -111,6 +113,7 @@ def systemd(
     file lacks credentials that this shell has, --start adds them. If backstay.toml sets `archive` for the cluster,
     a second service stores every change.
 
+    If `alert` in backstay.toml contains a webhook URL, --start moves it to a file that only root can read.
     If /etc/backstay/backstay.toml does not exist, --start creates it as a link to your configuration, so that every command finds
     it. With --start, the exit status is 3 if the first backup has a warning, or did not reach every repository.
 
@@ -154,6 +157,8 @@ def systemd(
 
         remove_units(call, deployment, directory, chosen_file(config).absolute())
         return ExitStatus.OK
+    if not installed_config:
+        require_resolved(load(chosen_file(config)).receivers)
     if deployment.unkept_changes:
         call.reporting.warn(deployment.unkept_changes)
     key = host_path(wanted.identity, "--identity") if wanted.identity else None
@@ -163,12 +168,16 @@ def systemd(
 
         services = key_services_of(chosen_file(config), cluster, call.environment)
         deployment = replace(deployment, credentials=(*deployment.credentials, *services))
-        return start_units(call, deployment, units, directory, words, Path(config_path))
+        return start_units(call, deployment, units, directory, words, chosen_file(config), Path(config_path))
     if start:
         call.reporting.note(
             "without --dry-run, this command installs the units below, makes the first backup, and starts the timer. Each time "
             "the timer fires, backstay makes a backup only if one is due; backstay.toml has the times of the backups"
         )
+        if any(map(is_secret, configuration.receivers)):
+            call.reporting.note(
+                "it also moves the secret in `alert` from backstay.toml to a file that only root can read"
+            )
     if call.output is not Format.TABLE:
         call.show(units, str)
     elif directory is None or call.dry_run:

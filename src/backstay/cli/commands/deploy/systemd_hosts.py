@@ -20,12 +20,16 @@ from backstay.host.commands import run_command
 from backstay.host.discovery import systemd_syntax
 from backstay.https.loopback import is_loopback
 from backstay.remote.deployment import HostPlan, Setup, Started, deploy_host, plan_hosts
+from backstay.resolve.alert_files import protect_receivers, referenced_values
 from backstay.resolve.host_root import host_root
 from backstay.resolve.kits import kit_files_in, read_kit_file
+from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.saved_credentials import merge_variables, with_saved_variables
+from backstay.resolve.secret_directory import secret_directories
 from backstay.resolve.unit_variables import VariablesFile
 from backstay.text.encoding import decode_text
+from backstay.text.file_references import referenced_file
 
 
 def start_hosts(
@@ -42,11 +46,18 @@ def start_hosts(
     refuse_other_options(("cluster", "--config", "--metrics-dir", "--root-key", "--start"))
     if not start and not call.dry_run:
         raise errors.USAGE.error("--hosts needs --start", next_step="add --start, or --dry-run to see the plan")
-    chosen = named_cluster(load(file), cluster, file)
-    beside = kit_files_in(file.resolve().parent, chosen.places)
+    configuration = load(file)
+    chosen = named_cluster(configuration, cluster, file)
+    state = Access.from_arguments((), call.environment).of(configuration).state_directory
+    beside = kit_files_in(secret_directories(file, state), chosen.places)
     kits = [read_kit_file(kit).keys.root for kit in kit_files]
     kits += map(_read_kit, filter(os.path.exists, beside))
-    setup = Setup(configuration=decode_text(file.read_bytes()), cluster=chosen.name, metrics_dir=metrics_dir)
+    setup = Setup(
+        configuration=decode_text(file.read_bytes()),
+        cluster=chosen.name,
+        metrics_dir=metrics_dir,
+        receivers=_referenced_receivers(configuration.receivers),
+    )
     variables = _with_saved_credentials(chosen, call.environment)
     started: dict[str, Started] = {}
     with ExitStack() as stack:
@@ -60,6 +71,8 @@ def start_hosts(
         if not call.dry_run:
             for name in hosts.names:
                 started[name] = deploy_host(hosts[name], plans[name], setup, kits, variables, call.now())
+    if started and os.access(file.resolve().parent, os.W_OK):
+        protect_receivers(file, state, call.reporting)
     call.show(
         {
             "changed": bool(started) and any(plan.changes_anything for plan in plans.values()),
@@ -82,6 +95,16 @@ def _read_kit(file: Path) -> SigningKey:
     """The root key in a kit of `config init`."""
     text = _read_with_sudo(file)
     return read_kit_file(file).keys.root if text is None else read_signing_key(text, str(file))
+
+
+def _referenced_receivers(settings: Sequence[str]) -> dict[str, str]:
+    """Read the files that `alert` refers to. If this machine does not have such a file, each host must have its own."""
+    values = referenced_values(settings)
+    for file in filter(None, map(referenced_file, settings)):
+        text = _read_with_sudo(file)
+        if text is not None:
+            values[str(file)] = text.strip()
+    return values
 
 
 def _with_saved_credentials(cluster: Cluster, environment: Mapping[str, str]) -> Mapping[str, str]:

@@ -18,6 +18,7 @@ from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import advice
 from backstay.host import systemd
+from backstay.resolve.alert_files import protect_receivers
 from backstay.resolve.clusters import host_root
 from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
@@ -29,9 +30,10 @@ def start_units(
     units: Mapping[str, str],
     directory: Path | None,
     program: Sequence[str],
+    source: Path,
     config: Path,
 ) -> ExitStatus:
-    """Install and start `units`, which run `program` with the file `config`.
+    """Install and start `units`, which run `program` with the file `config`. The units were generated from `source`.
 
     Raises `HOST_REFUSED` without systemd, and what `install` and `start` raise.
     """
@@ -45,6 +47,7 @@ def start_units(
         )
     root = host_root(call.environment)
     unit_dir = directory or root / UNITS
+    protect_receivers(source, Path(deployment.state), call.reporting)
     replaced = install(units, unit_dir, Path(deployment.state), LocalDisk())
     VariablesFile(root, deployment.cluster).deploy(needed_variables(deployment, call.environment), call.reporting)
     link_configuration(config, root / SYSTEM_CONFIGURATION.relative_to("/"), call.reporting)

@@ -16,6 +16,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.formats.record_scan",
     "backstay.formats.startup_check",
     "backstay.formats.wal.reader",
+    "backstay.backups.agent.alert_references",
     "backstay.resolve.status.keys_on_host",
     "backstay.resolve.status.timer",
     "backstay.snapshot.consistency",

@@ -112,6 +112,7 @@ def _remedy(
     import secrets
 
     from backstay.durable import LocalDisk, write_durable
+    from backstay.durable.git_trees import require_outside_git
     from backstay.kube.audit import encryption_remedy
     from backstay.kube.audit.source import refuse_lost_keys
     from backstay.kube.encryption import read_configuration
@@ -124,6 +125,7 @@ def _remedy(
         raise errors.TARGET_EXISTS.error(
             f"`{file}` already exists", where="--remedy", next_step="give --remedy the name of a new file"
         )
+    require_outside_git(file, "--remedy")
     if not call.dry_run:
         write_durable(LocalDisk(), file, made.configuration.encode())
     steps = [f"{number}. {step}" for number, step in enumerate(made.steps, 1)]

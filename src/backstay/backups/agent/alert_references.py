@@ -1,0 +1,84 @@
+"""Alert receivers that contain a secret, and the references (`file:PATH`) that replace them in backstay.toml.
+
+backstay.toml is readable by every user, and is often kept in git or in a ConfigMap. Anyone who knows a webhook URL can read or
+forge alerts, and the arguments of a program may contain a token, so these receivers are stored in separate files.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay.backups.agent.alert_receivers import Receiver, read_receiver, read_receivers
+from backstay.errors.findings import Finding, Route, Severity, declare
+from backstay.runtime.small_files import read_small
+from backstay.text.encoding import decode_text
+from backstay.text.file_references import referenced_file
+
+ALERT_UNRESOLVED = declare(
+    "alert-unresolved",
+    Severity.WARNING,
+    "`alert` in backstay.toml refers to a file that is missing or does not contain a valid receiver. Backups continue, but that "
+    "receiver does not get any alerts.",
+    "write the webhook URL to that file, with mode 0600, and run `sudo backstay config check --test-alert`. For a CronJob, "
+    "create the Secret that `backstay deploy cronjob` or the Helm chart describes",
+    Route(is_urgent=True, is_immediate=True),
+)
+
+
+class Unresolved(NamedTuple):
+    """A referenced file that does not yield a receiver. If access `is_denied`, the file may still be valid for root."""
+
+    file: Path
+    why: str
+    is_denied: bool = False
+
+    def as_finding(self) -> Finding:
+        """Return the finding that `status` shows."""
+        return ALERT_UNRESOLVED.at(str(self.file), f"cannot read the alert receiver: {self.why}")
+
+
+class Resolved(NamedTuple):
+    """The receivers that can be alerted, and the references that cannot be resolved."""
+
+    receivers: tuple[Receiver, ...]
+    unresolved: tuple[Unresolved, ...]
+
+
+def is_secret(setting: str) -> bool:
+    """Check whether a valid value of `alert` is a webhook URL, or a program with arguments."""
+    if referenced_file(setting) is not None:
+        return False
+    receiver = read_receiver(setting)
+    return bool(receiver.hook) or len(receiver.command) > 1
+
+
+def read_reference(file: Path) -> str | Unresolved:
+    """Return the receiver that `file` contains. The reason for a failure never quotes the contents."""
+    try:
+        text = decode_text(read_small(file)).strip()
+        if len(text.splitlines()) != 1:
+            return Unresolved(file, "the file must contain exactly one line")
+        read_receiver(text)
+    except OSError as problem:
+        return Unresolved(file, problem.strerror or str(problem), is_denied=isinstance(problem, PermissionError))
+    except UnicodeDecodeError:
+        return Unresolved(file, "the file is not UTF-8 text")
+    except ValueError as problem:
+        return Unresolved(file, str(problem))
+    return text
+
+
+def resolve_receivers(settings: Iterable[str]) -> Resolved:
+    """Parse the values of `alert`, and read the files that they refer to. Raises `ValueError` for an invalid inline value."""
+    texts = []
+    unresolved = []
+    for setting in settings:
+        file = referenced_file(setting)
+        value = setting if file is None else read_reference(file)
+        if isinstance(value, Unresolved):
+            unresolved.append(value)
+        else:
+            texts.append(value)
+    return Resolved(read_receivers(texts), tuple(unresolved))

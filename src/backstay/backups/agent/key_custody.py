@@ -1,0 +1,126 @@
+"""Tracks the private key files on this host, and which keys are known to have a working copy somewhere else.
+
+If the only private keys are on the host that is backed up, losing the host makes every backup unreadable. Each fact is a separate
+file in the state directory, so that a run and a command never overwrite each other's facts.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+import logging
+import os
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable import LocalDisk, rewrite
+from backstay.durable.state_directory import StateDirectory
+from backstay.runtime import file_status
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.typed_json import from_json, to_json
+
+_log = logging.getLogger(__name__)
+GRACE_PERIOD = timedelta(days=1)
+"""The time that an operator has to move new keys off the host."""
+_FILE = "file-"
+_TESTED = "tested-"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeyFile:
+    """A private key file that is or was on this host."""
+
+    path: str
+    due: datetime
+    """The end of the grace period."""
+    is_reported: bool = False
+    """Whether it has caused a warning. Deleting the file does not clear that, because it may have been the only copy."""
+    recipients: tuple[str, ...] = ()
+    """The IDs of the recipients of the repositories for which backstay created it; empty if the file was only found."""
+
+
+def review(
+    known: Iterable[KeyFile], present: Collection[str], now: datetime, *, has_tested_copy: bool
+) -> list[KeyFile]:
+    """Return the key files that still matter, given the paths that exist now. Pure."""
+    by_path = {file.path: file for file in known}
+    for path in present:
+        by_path.setdefault(path, KeyFile(path=path, due=now + GRACE_PERIOD))
+    result = []
+    for file in by_path.values():
+        is_present = file.path in present
+        is_reported = not has_tested_copy and (file.is_reported or (is_present and now >= file.due))
+        if is_present or is_reported:
+            due = min(file.due, now + GRACE_PERIOD)  # the clock may have been wrong
+            result.append(replace(file, due=due, is_reported=is_reported))
+    return sorted(result, key=lambda file: file.path)
+
+
+class KeyCustody:
+    """The stored facts. A failure to write is only logged, because it must not stop a backup or a key replacement."""
+
+    def __init__(self, state: Path) -> None:
+        self._directory = StateDirectory(state).key_custody
+
+    def files(self) -> list[KeyFile]:
+        """Return the key files that are remembered."""
+        found = []
+        for name in self._names(_FILE):
+            with contextlib.suppress(OSError, ValueError):  # a key file that still exists is found again
+                stored = json.loads((self._directory / name).read_bytes())
+                found.append(from_json(KeyFile, stored, ignores_unknown=True))
+        return found
+
+    def tested(self) -> frozenset[str]:
+        """Return the IDs of the recipients whose private key has a tested copy."""
+        return frozenset(name.removeprefix(_TESTED) for name in self._names(_TESTED))
+
+    def remember_tested(self, recipients: Iterable[str]) -> None:
+        """Record that copies of the private keys of these recipients have decrypted the backups."""
+        for recipient in set(recipients) - self.tested():
+            self._write(self._directory / f"{_TESTED}{recipient}", b"")
+
+    def remember_new(
+        self, paths: Iterable[Path], recipients: Iterable[str], now: datetime, *, is_replacement: bool = False
+    ) -> None:
+        """Record new key files. A replacement has no grace period, because the old copies no longer decrypt the backups."""
+        due = now if is_replacement else now + GRACE_PERIOD
+        ids = tuple(sorted(set(recipients)))
+        files = [
+            KeyFile(path=os.path.realpath(path), due=due, is_reported=is_replacement, recipients=ids) for path in paths
+        ]
+        self.update((), files)
+
+    def update(self, before: Collection[KeyFile], after: Collection[KeyFile]) -> None:
+        """Store the differences between two lists of key files."""
+        for file in after:
+            if file not in before:
+                self._write(self._path_of(file), json.dumps(to_json(file)).encode())
+        remaining = {file.path for file in after}
+        for file in before:
+            if file.path not in remaining:
+                with contextlib.suppress(OSError):
+                    self._path_of(file).unlink()
+
+    def summary(self, now: datetime) -> object:
+        """Return a value that changes whenever these facts could change the status of a cluster."""
+        return [(file.path, file.is_reported, now >= file.due) for file in self.files()], sorted(self.tested())
+
+    def _names(self, prefix: str) -> list[str]:
+        try:
+            return sorted(path.name for path in file_status.glob(self._directory, f"{prefix}*"))
+        except OSError:  # only root can read the state directory
+            return []
+
+    def _path_of(self, file: KeyFile) -> Path:
+        return self._directory / f"{_FILE}{hashlib.sha256(os.fsencode(file.path)).hexdigest()[:16]}"
+
+    def _write(self, path: Path, content: bytes) -> None:
+        try:
+            rewrite(LocalDisk(), path, content, mode=0o600)
+        except (errors.BackstayError, OSError) as problem:
+            _log.info("could not update %s: %s", path, problem)

@@ -1,0 +1,112 @@
+"""Moves the secret alert receivers of a backstay.toml into files that only their owner can read."""
+
+from __future__ import annotations
+
+import itertools
+import os
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.agent.alert_references import (
+    ALERT_UNRESOLVED,
+    Unresolved,
+    is_secret,
+    read_reference,
+    resolve_receivers,
+)
+from backstay.config.parser import read
+from backstay.config.template import with_receivers
+from backstay.durable import LocalDisk, rewrite
+from backstay.errors.suggest import advice
+from backstay.resolve.secret_directory import save_secret, secret_directory
+from backstay.telemetry import Reporter
+from backstay.text.encoding import decode_text
+from backstay.text.file_references import reference_to, referenced_file
+
+
+class AlertFiles(NamedTuple):
+    """The values of `alert` without secrets, and the files that must be created for them, with their contents."""
+
+    settings: tuple[str, ...]
+    new: Mapping[Path, str]
+
+    def save(self, state: Path, reporter: Reporter) -> None:
+        """Create the files. Call this before backstay.toml refers to them."""
+        for file, receiver in self.new.items():
+            save_secret(file, f"{receiver}\n", state)
+            reporter.note(f"saved the alert receiver in {file}, which other users cannot read")
+
+
+def plan_alert_files(settings: Iterable[str], directory: Path) -> AlertFiles:
+    """Choose a file in `directory` for each secret receiver. A file that already contains the receiver is used again.
+
+    The files are numbered, because a name derived from the URL would let other users test guesses.
+    """
+    result = []
+    new: dict[Path, str] = {}
+    for setting in settings:
+        if not is_secret(setting):
+            result.append(setting)
+            continue
+        receiver = setting.strip()
+        for number in itertools.count(1):
+            file = directory / f"alert-{number}.secret"
+            if file not in new and not os.path.lexists(file):
+                new[file] = receiver
+            if new.get(file) == receiver or read_reference(file) == receiver:
+                result.append(reference_to(file))
+                break
+    return AlertFiles(tuple(result), new)
+
+
+def with_known_values(settings: Iterable[str], values: Mapping[str, str]) -> list[str]:
+    """Replace each reference by its receiver in `values`, which is keyed by path, unless the file already contains it."""
+    result = []
+    for setting in settings:
+        file = referenced_file(setting)
+        value = values.get(str(file))
+        is_current = file is None or value is None or read_reference(file) == value
+        result.append(setting if is_current else values[str(file)])
+    return result
+
+
+def referenced_values(settings: Iterable[str]) -> dict[str, str]:
+    """Return the receivers in the referenced files that this user can read, keyed by path."""
+    files = filter(None, map(referenced_file, settings))
+    values = {str(file): read_reference(file) for file in files}
+    return {path: value for path, value in values.items() if not isinstance(value, Unresolved)}
+
+
+def require_resolved(settings: Sequence[str]) -> None:
+    """Raise `CONFIGURATION_INVALID` if a reference cannot be resolved, unless this user merely lacks the permission."""
+    for problem in resolve_receivers(settings).unresolved:
+        if not problem.is_denied:
+            raise errors.CONFIGURATION_INVALID.error(
+                "`alert` refers to a file that cannot be used, so alerts would not be delivered",
+                where=str(problem.file),
+                why=problem.why,
+                next_step=advice(ALERT_UNRESOLVED.remedy),
+            )
+
+
+def replace_receivers(text: str, settings: Sequence[str]) -> str:
+    """Return the configuration `text` with these values of `alert`. The text is unchanged if it already has them."""
+    configuration = read(text.encode()).require("backstay.toml")
+    return text if tuple(settings) == configuration.receivers else with_receivers(text, settings)
+
+
+def protect_receivers(file: Path, state: Path, reporter: Reporter) -> None:
+    """Move the secret receivers of the configuration `file` into separate files. Raises the errors of writing."""
+    text = decode_text(file.read_bytes())
+    settings = read(text.encode()).require(str(file)).receivers
+    plan = plan_alert_files(settings, secret_directory(file, state))
+    if plan.settings == settings:
+        return
+    plan.save(state, reporter)
+    rewrite(LocalDisk(), file.resolve(), with_receivers(text, plan.settings).encode())
+    reporter.note(
+        f"{file} no longer contains the secret alert receivers. If other people could read it, or it was ever committed to git, "
+        "replace those webhook URLs"
+    )

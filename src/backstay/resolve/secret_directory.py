@@ -1,0 +1,38 @@
+"""The directory in which backstay saves the new private keys and secret files that belong to a backstay.toml."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from backstay.durable import LocalDisk, translated, write_durable
+from backstay.durable.atomic_write import make_directories
+from backstay.durable.git_trees import hide_from_git, working_tree_of
+from backstay.durable.state_directory import StateDirectory
+
+
+def secret_directory(configuration_file: Path, state: Path) -> Path:
+    """Return the directory of the file, or a directory below `state` if the file is in a git working tree."""
+    real = configuration_file.resolve()  # /etc/backstay/backstay.toml may be a symbolic link
+    if working_tree_of(real.parent) is None:
+        return real.parent
+    return StateDirectory(state.absolute()).secrets_of(real)
+
+
+def secret_directories(configuration_file: Path, state: Path) -> list[Path]:
+    """Return the directories in which to look for keys. Keys may be older than the working tree around them."""
+    return list(dict.fromkeys((configuration_file.resolve().parent, secret_directory(configuration_file, state))))
+
+
+def prepare_secret_directory(directory: Path, state: Path) -> None:
+    """Create `directory` if it is below `state`. Any other missing directory may be a typing error or an unmounted disk."""
+    secrets = StateDirectory(state.absolute()).secrets
+    if directory.is_relative_to(secrets):
+        with translated(directory):
+            make_directories(LocalDisk(), directory, 0o700)
+        hide_from_git(LocalDisk(), secrets)
+
+
+def save_secret(file: Path, text: str, state: Path) -> None:
+    """Write a new file that only its owner can read. Raises `TARGET_EXISTS`."""
+    prepare_secret_directory(file.parent, state)
+    write_durable(LocalDisk(), file, text.encode(), mode=0o600)

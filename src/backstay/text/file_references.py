@@ -1,0 +1,20 @@
+"""The notation `file:PATH`, with which a setting refers to a secret in another file."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+_PREFIX = "file:"
+POD_SECRETS = Path("/run/secrets")
+"""Files below this directory come from Kubernetes Secrets, so they exist only in the pods."""
+
+
+def reference_to(file: Path) -> str:
+    """Return the value of a setting that refers to `file`."""
+    return f"{_PREFIX}{file}"
+
+
+def referenced_file(setting: str) -> Path | None:
+    """Return the file that `setting` refers to, or None if it is not a reference."""
+    text = setting.strip()
+    return Path(text.removeprefix(_PREFIX)) if text.startswith(_PREFIX) else None
