@@ -41,6 +41,7 @@ from backstay.host.member.kubelet import ClientCertificate
 from backstay.host.member.processes import RemovedFile
 from backstay.host.service_commands import ServiceManager
 from backstay.host.silent_mounts import Mount
+from backstay.kube.encryption.readability import ValueGroup
 from backstay.recover.bootstrap.survivors import NO_LOG, LogEnd, Survivor
 from backstay.recover.host.admin_kubeconfig import KubectlResult
 from backstay.recover.host.eligibility import can_replace_data
@@ -240,6 +241,25 @@ class MissingFile(NamedTuple):
     programs: tuple[str, ...]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LostKeys:
+    """The values that the EncryptionConfiguration at `path` cannot decrypt. `path` is empty if the API server has none."""
+
+    path: str
+    etcd_prefix: str
+    is_file_missing: bool = False
+    unreadable: tuple[ValueGroup, ...] = ()
+    backup: Maybe[SavedBackup] | None = None
+    """The backup that contains the missing keys, or that probably contains them if it cannot be decrypted."""
+    text: str = field(default="", repr=False)
+    """The current configuration with the keys from the backups."""
+    still_unreadable: tuple[ValueGroup, ...] = ()
+    has_same_names: bool = False
+    """Whether two aescbc keys in `text` have the same name."""
+    shadowed: int = 0
+    """If no key is missing, the number of values that the API server decrypts with the wrong one of two such keys."""
+
+
 class Refusal(NamedTuple):
     """Why `recover` would refuse this host, and what it would advise."""
 
@@ -328,6 +348,9 @@ class Facts:
     release: str = ""
     changed: datetime | None = None
     """When somebody last changed etcd's settings, its certificates, its program or the owner of its data."""
+    changed_file: Path | None = None
+    unresolved_names: tuple[str, ...] = ()
+    """The names in --advertise-client-urls that this host cannot resolve."""
     newer_files: tuple[Path, ...] = ()
     """The settings and certificates that have changed since etcd's process began."""
     program_problem: str = ""
@@ -347,6 +370,7 @@ class Facts:
     open_repair: str = ""
     """The title of an unfinished repair."""
     api_server: ApiServerFacts | None = None
+    lost_keys: Maybe[LostKeys] | None = None
     certificates: tuple[CertificateFile, ...] = ()
     expired_kubelet_certificate: ClientCertificate | None = None
     outdated_pods: tuple[str, ...] = ()

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from backstay.doctor import service
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.rules import ProvenFault
@@ -69,7 +70,8 @@ def _why_broken(link: Link, faults: Sequence[ProvenFault], facts: Facts) -> str:
     if link is Link.API_SERVER and server is not None and api_server.not_ready in rules:
         return api_server.describe(server) if server.is_running else describe_down(server.log)
     if link is Link.PROCESS and process.not_running in rules:
-        return describe_down(facts.log)
+        is_kubelet_down = facts.is_pod and bool(service.stopped_starter(facts))
+        return describe_down(facts.log, "the kubelet is stopped" if is_kubelet_down else "")
     if link is Link.PROCESS and installation.server_not_running in rules:
         return describe_down(facts.server_log)
     if process.not_running in rules:  # the line of the process says more than the silence of its member
@@ -90,10 +92,10 @@ def _is_breaking(fault: ProvenFault) -> bool:
     return fault.role is not Role.RISK or fault.proof.severity is Severity.ERROR
 
 
-def describe_down(log: Maybe[Log] | None) -> str:
-    """The fact about a process that is down."""
+def describe_down(log: Maybe[Log] | None, reason: str = "") -> str:
+    """The fact about a process that is down. `reason` is used if its log does not show how it ended."""
     ending = log.ending if isinstance(log, Log) else ""
-    return f"down; {ending or 'no log shows how it ended'}"
+    return f"down; {ending or reason or 'no log shows how it ended'}"
 
 
 def _is_seen_working(link: Link, facts: Facts) -> bool:

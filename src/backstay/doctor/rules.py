@@ -16,6 +16,7 @@ from backstay.doctor.subjects import (
     api_server,
     data,
     disk,
+    encryption,
     installation,
     kubelet,
     last_words,
@@ -36,6 +37,7 @@ _OF_KUBECTL = (api_server.not_reached, installation.pki_not_restored, administra
 _OF_API_SERVER = (
     api_server.manifest_missing,
     api_server.stopped,
+    encryption.key_missing,
     api_server.wrong_address,
     api_server.wrong_authority,
     tls.not_loaded_by_api_server,
@@ -137,6 +139,7 @@ _OF_PROCESS = (
     process.wrong_service_type,
     process.unsupported_processor,
     process.out_of_memory,
+    members.never_started,
     # No reason is known.
     kubelet.copy_in_the_way,
     kubelet.ended_from_outside,

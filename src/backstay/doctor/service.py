@@ -161,6 +161,17 @@ def start_etcd(facts: Facts) -> Advice:
     return start
 
 
+def stopped_starter(facts: Facts) -> str:
+    """Return `the kubelet` or the name of etcd's unit if it is stopped, so that nothing starts etcd; otherwise return ""."""
+    if facts.server is not None:
+        return ""
+    if facts.is_pod:
+        return "" if facts.kubelet_runs else "the kubelet"
+    if facts.kind is not InstallationKind.SYSTEMD or isinstance(facts.units, Unknown):
+        return ""
+    return unit_of(facts) if facts.units.get(unit_of(facts)) is UnitState.INACTIVE else ""
+
+
 def restart(facts: Facts) -> Advice:
     """Start an etcd whose problem is solved. The kubelet waits up to five minutes before it starts a failed container again."""
     if facts.is_pod and facts.kubelet_runs:

@@ -21,6 +21,7 @@ from backstay.durable import LocalDisk, durable_file, make_directories
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors import BackstayError
 from backstay.host.discovery import Installation
+from backstay.host.discovery.client_address import with_working_address
 from backstay.host.discovery.identity import with_own_addresses
 from backstay.host.discovery.manual_start import FilesOfManualHost, ManualStart
 from backstay.host.interface import Host, Process
@@ -81,7 +82,7 @@ def running_etcds(host: Host) -> list[ManualEtcd]:
     """The etcds that run outside of containers. The caller knows which of them belong to a unit."""
     found = list(_read_processes(host))
     etcds = with_own_addresses([one.etcd for one in found])
-    return [one._replace(etcd=etcd) for one, etcd in zip(found, etcds, strict=True)]
+    return [one._replace(etcd=with_working_address(etcd, host.root)) for one, etcd in zip(found, etcds, strict=True)]
 
 
 def hidden_etcds(host: Host) -> list[Process]:

@@ -7,7 +7,8 @@ Everything that connects to a running etcd calls this module:
 
 The rules in their order: flags and variables are used unchanged. A domain is looked up in DNS. Endpoints without a certificate get
 the certificates of the installation to which they belong. Without endpoints, discovery chooses an installation of etcd on this
-host. If this host has none, etcdctl's default address is used if a server listens there.
+host. If this host has none, etcdctl's default address is used if a server listens there, and otherwise the only etcd process that
+was started manually.
 """
 
 from __future__ import annotations
@@ -111,8 +112,11 @@ def _choose(
 
     discovery = discovery or discover(root)
     if discovery.chosen is None:
-        return _use_default_endpoint(connection, discovery, listens)
-    installation = discovery.chosen
+        return _use_default_endpoint(connection, discovery, listens, root)
+    return _use_installation(connection, discovery.chosen, discovery)
+
+
+def _use_installation(connection: ConnectionSettings, installation: Installation, discovery: Discovery) -> Reached:
     credentials, is_found = _complete_credentials(connection, installation.credentials)
     if is_found and installation.problem is not None:
         raise installation.problem
@@ -182,7 +186,7 @@ def _with_container_addresses(options: ConnectionOptions, root: Path) -> Connect
 
 
 def _use_default_endpoint(
-    connection: ConnectionSettings, discovery: Discovery, listens: Callable[[Endpoint], bool]
+    connection: ConnectionSettings, discovery: Discovery, listens: Callable[[Endpoint], bool], root: Path
 ) -> Reached:
     endpoint = machine.default_endpoint()
     if endpoint is None:
@@ -193,6 +197,8 @@ def _use_default_endpoint(
         reason = f"etcd: {options.endpoints[0]} (etcd's usual address; a server answers there)"
         reasons = (*discovery.reasons[1:], reason)  # the first reason is "no etcd was found"
         return Reached(options, reasons, is_doubtful=bool(discovery.findings))
+    if (reached := _use_running_process(connection, discovery, root)) is not None:
+        return reached
     from backstay.host.discovery.listen_addresses import addresses_with_server
 
     elsewhere = addresses_with_server(options.endpoints[0].port)
@@ -203,6 +209,24 @@ def _use_default_endpoint(
             next_step=f"if that server is your etcd, add `{fragment('--endpoints {}', elsewhere[0])}`",
         )
     raise _no_etcd(discovery, f"no etcd is installed here, and nothing answers at {options.endpoints[0]}")
+
+
+def _use_running_process(connection: ConnectionSettings, discovery: Discovery, root: Path) -> Reached | None:
+    """Use the etcd that was started manually, as `doctor` and `recover` do. Raises `INSTALLATION_UNCLEAR` if there are several."""
+    from backstay.resolve.manual_etcd import running_unmanaged  # slow to import
+
+    running = running_unmanaged(root) if discovery.server is None and not discovery.findings else []
+    if not running:
+        return None
+    if len(running) > 1:
+        raise errors.INSTALLATION_UNCLEAR.error(
+            f"you specified no etcd, and this host runs {len(running)} that were started manually",
+            why="; ".join(f"process {etcd.process} listens at {etcd.endpoint}" for etcd in running),
+            next_step=f"choose one, for example with `{fragment('--endpoints {}', running[0].endpoint)}`",
+        )
+    reason = f"etcd: {running[0].endpoint} (process {running[0].process}, which was started manually)"
+    reached = _use_installation(connection, running[0], discovery)
+    return replace(reached, reasons=(reason,), is_doubtful=True)
 
 
 def _no_etcd(discovery: Discovery, usual_reason: str) -> errors.BackstayError:

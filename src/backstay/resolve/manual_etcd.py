@@ -12,7 +12,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.config.model import Cluster
 from backstay.durable.state_directory import StateDirectory
-from backstay.errors.suggest import fragment
+from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, share_an_endpoint
 from backstay.host import Host, LocalHost, Process
 from backstay.host.accounts import ids_of
@@ -204,6 +204,41 @@ def _host_of(
     former = sorted(used - neighbours - {chosen.data_directory})
     etcd = _as_configured(chosen.etcd, clusters, found.host)
     return ManualHost(found.host.root, etcd, found.state, neighbours, former)
+
+
+def running_unmanaged(root: Path) -> list[Installation]:
+    """Return the running etcds of this host, for a caller whose search has found no unit, manifest or container."""
+    return [found.etcd for found in _running(LocalHost(root))]
+
+
+def refuse_member_of_several(host: Host, source: str) -> None:
+    """Raise `LAYOUT_UNSUPPORTED` if the only etcd of this host was started manually and has other members.
+
+    `recover` cannot stop and start the other members, so the error has the command that restores `source` for all of them.
+    """
+    if isinstance(host, ManualHost):
+        return
+    members = [found.etcd for found in _running(host) if found.etcd.member_count > 1]
+    if not members or _has_installation(discover(host.root), host):
+        return
+    etcd = members[0]
+    restore = suggest(
+        OWN,
+        "backstay restore {} --all-members --initial-cluster {} --to restored/",
+        source or Command("SOURCE"),
+        etcd.flags["initial-cluster"],
+    )
+    raise errors.LAYOUT_UNSUPPORTED.error(
+        "recover does not support a manually started member of a cluster with several members",
+        where=str(etcd.data_dir),
+        why=f"process {etcd.process} is the member {etcd.name}, one of {etcd.member_count}, and no unit or manifest starts it",
+        next_step=advice(
+            "to restore the whole cluster, run `{}`, which creates one new data directory for each member. Then stop all members, "
+            "and start each one with its new directory as --data-dir. If the other members are healthy, remove this member and add "
+            "it again instead",
+            restore,
+        ),
+    )
 
 
 def refuse_unknown_start(host: Host, access: Access) -> None:

@@ -23,6 +23,7 @@ from backstay.doctor.facts import (
     Facts,
     History,
     LargeKey,
+    LostKeys,
     MissingFile,
     OtherStore,
     PrivatePath,
@@ -159,6 +160,9 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "control-plane-files-missing": lambda: facts(
         missing_files=(MissingFile("/etc/kubernetes/pki/sa.key", False, ("kube-apiserver",)),),
         backup_with_files=SavedBackup(repository="near", id="abc-1", time=NOW),
+    ),
+    "encryption-key-missing": lambda: facts(
+        lost_keys=LostKeys(path="/etc/kubernetes/encryption.yaml", etcd_prefix="/registry", is_file_missing=True)
     ),
     "several-installations": lambda: facts(
         discovery=Discovery((INSTALLATION, replace(INSTALLATION, data_dir=Path("/srv/etcd"))), INSTALLATION, (), ())

@@ -105,7 +105,7 @@ def test_syncs_below_every_limit_of_the_rules_are_shown_and_marked_beside_slow_r
         for bound, count in (("0.064", 20), ("0.128", 55), ("0.256", 60), ("0.512", 60), ("+Inf", 60))
     )
     slow = facts(vitals=(replace(members[1], watched_load=load_of(Metrics(page)), log_command="journalctl -u etcd"),))
-    assert texts(slow, Row.SYNCS) == ["! 87 ms, up to 256 ms"]
+    assert texts(slow, Row.SYNCS) == ["! 87 ms, up to 256 ms now"]
     assert screen(replace(slow, sync_seconds=())).endswith("NEXT:  sudo backstay doctor --probe")
 
 

@@ -32,6 +32,7 @@ def test_every_step_is_read_and_written_as_released(stored: Path, tmp_path: Path
         steps.Restart,
         steps.RenewKubeletCertificate,
         steps.RestoreFile,
+        steps.EncryptAgain,
     }
     assert steps.step_from_json({"step": "RenewKubeletCertificate"}) == steps.RenewKubeletCertificate()
     written = json.loads(json.dumps(list(map(steps.step_to_json, found.repair.steps))))

@@ -102,7 +102,11 @@ def _finding(lost: Mapping[str, ValueGroup], server: HostKeys | None, settings: 
             "--with-companions; if you keep it elsewhere, write `keys_elsewhere = true` in backstay.toml"
         )
     elif server.path:
-        step = f"do not restart the API servers, which may still have the key; put it back into {server.path}"
+        step = advice(
+            "do not restart the API servers, which may still have the key. `sudo backstay doctor` finds the backup that contains "
+            "it, and prints the command that puts it back into {}",
+            server.path,
+        )
     else:
         why, step = "its API server has no --encryption-provider-config", "give the API server that flag again"
     remedy = advice(

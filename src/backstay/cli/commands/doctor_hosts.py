@@ -34,7 +34,7 @@ from backstay.doctor.diagnosis import NONE, UNKNOWN, main_warning
 from backstay.doctor.rule import Check
 from backstay.doctor.sheet.cells import FactSheet
 from backstay.doctor.sheet.relevance import is_needed, step_beside
-from backstay.doctor.subjects import stalls
+from backstay.doctor.subjects import quorum, stalls
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import suggests
@@ -158,7 +158,10 @@ def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose
     )
     has_sheet = verbose or is_wanted
     details = [f"{printable(row.host)}:\n{text}" for row in diagnosis.hosts if verbose and (text := _details(row))]
-    rows = [(row.host, row.member or "-", row.state, row.revision or "-", _problem(row)) for row in diagnosis.hosts]
+    rows = [
+        (row.host, row.member or "-", row.state, row.revision or "-", _problem(row, diagnosis))
+        for row in diagnosis.hosts
+    ]
     table = columns(("HOST", "MEMBER", "STATE", "REVISION", "PROBLEM"), rows)
     done = [f"{one.host}: {one.state or 'not changed'}: {one.proof}" for one in repairs if one.proof]
     remedy = "" if diagnosis.decision else _remedy_of_warning(diagnosis)
@@ -190,9 +193,13 @@ def _details(row: HostDiagnosis) -> str:
     return "\n".join(filter(None, (findings_text(row.findings, row.explains), accepted)))
 
 
-def _problem(row: HostDiagnosis) -> str:
-    if row.cause != NONE:
+def _problem(row: HostDiagnosis, diagnosis: ClusterDiagnosis) -> str:
+    """Return the problem of this host itself. During an outage, unrelated warnings would distract from its cause."""
+    is_about_another_member = row.cause == quorum.slow.cause and row.seen is not None and row.seen.serves
+    if row.cause != NONE and not is_about_another_member:
         return row.cause
+    if diagnosis.cause != NONE:
+        return NONE
     left_out = {kind.code for kind in stalls.KINDS.values()}  # a stall of this host would be its cause
     warning = main_warning(finding for finding in row.findings if finding.code not in left_out)
     return warning.code if warning is not None else NONE

@@ -143,10 +143,10 @@ def verify_backups(
     REPO may also be a snapshot file, or a folder of them. Then every file is verified; the exit status is 4 if one is
     damaged, and 3 if one is unfinished, unreadable or of another cluster.
 
-    For a data directory, use `backstay snapshot verify`; for a quick look without a key, `backstay check`.
+    A data directory is verified as with `backstay snapshot verify`. For a quick check without a key, use `backstay check`.
     """
     wanted = Level.REBUILT if level == DRILLED else Level[level.upper()]
-    if os.path.isfile(call.location) or is_folder(call.location):
+    if os.path.isfile(call.location) or is_folder(call.location) or _is_data_directory(call.location):
         return _verify_files(call, level, at, cluster, subset)
     spill = call.access.scratch()
     drill = None
@@ -223,19 +223,27 @@ def _unread_text(entry: RepositoryEntry) -> str:
     return f"{entry.name} was not read. To verify it, run `{suggest(OWN, 'backstay verify {}', entry.name)}`."
 
 
+def _is_data_directory(location: str) -> bool:
+    from backstay.snapshot.opened.data_directory import is_data_directory
+
+    return os.path.isdir(location) and os.access(location, os.R_OK) and is_data_directory(Path(location))
+
+
 def _verify_files(call: RepositoryCall, level: str, at: str, cluster: str, subset: tuple[int, int] | None) -> int:
     from backstay.cli.commands.snapshot.verify import verify_file
     from backstay.cli.output.folder import show_verified
 
     path = Path(call.location)
-    kind = "a file" if file_status.is_file(path) else "a folder of snapshots"
+    kind = "a folder of snapshots"
+    if not is_folder(path):
+        kind = "a file" if file_status.is_file(path) else "a data directory"
     if level == DRILLED or at != "latest" or cluster or subset:
         raise errors.USAGE.error(
             f"`{call.location}` is {kind}, but --at, --cluster, --subset and the level `drilled` need a repository",
             next_step="leave out these options to verify every file; "
             f"`{suggest(OWN, 'backstay drill {}', call.location)}` starts a real etcd on the newest good one",
         )
-    if file_status.is_file(path):
+    if not is_folder(path):
         return verify_file(call, path, call.access.unpacking(), Level[level.upper()])
     return show_verified(call, [path], call.access.unpacking(), Level[level.upper()])
 

@@ -21,16 +21,30 @@ _CUT = " ..."
 
 
 class _Detail(NamedTuple):
-    """How many lines a marked cell gets, and how many another one. Without `has_usual`, a long row shows fewer usual cells."""
+    """How many lines each kind of cell gets. Without `has_usual`, a long row shows fewer usual cells."""
 
+    message: int
     marked: int
     usual: int
     has_usual: bool = True
 
+    def lines_for(self, cell: Cell) -> int:
+        if _has_message(cell):
+            return self.message
+        return self.marked if cell.is_marked else self.usual
 
-_DETAILS = (_Detail(4, 2), _Detail(3, 2), _Detail(3, 1), _Detail(2, 1), _Detail(3, 1, False), _Detail(2, 1, False))
-_LEAST = _Detail(1, 1, has_usual=False)
-_ALL = _Detail(99, 99)
+
+_UNLIMITED = 99
+_DETAILS = (
+    _Detail(message=_UNLIMITED, marked=4, usual=2),
+    _Detail(message=_UNLIMITED, marked=3, usual=1),
+    _Detail(message=_UNLIMITED, marked=2, usual=1),
+    *(_Detail(message=_UNLIMITED, marked=lines, usual=1, has_usual=False) for lines in (3, 2, 1)),
+    *(_Detail(message=lines, marked=1, usual=1, has_usual=False) for lines in (4, 3, 2)),
+)
+"""Messages are shortened last, because the error is at their end."""
+_LEAST = _Detail(message=1, marked=1, usual=1, has_usual=False)
+_ALL = _Detail(message=_UNLIMITED, marked=_UNLIMITED, usual=_UNLIMITED)
 
 
 def sheet_lines(sheet: FactSheet, columns: int, most_lines: int | None) -> list[str]:
@@ -75,6 +89,15 @@ def _lines(sheet: FactSheet, columns: int, detail: _Detail) -> Iterator[str]:
             yield _line(NOT_READ if number == 0 else "", line)
 
 
+def _is_important(cell: Cell) -> bool:
+    return cell.is_marked or _has_message(cell)
+
+
+def _has_message(cell: Cell) -> bool:
+    """Check whether `cell` quotes an error or a line of a log."""
+    return '"' in cell.text and (cell.is_marked or cell.row is Row.LOG)
+
+
 def _line(label: str, text: str) -> str:
     return f"{label:<{_LABEL}}{text}".rstrip()
 
@@ -90,9 +113,9 @@ def _side_by_side(cells: Sequence[Cell], members: Sequence[str], column: int, de
         if cell is None:
             blocks.append([f"  {NOT_READ}"])
             continue
-        most_lines = min(detail.marked, 2) if cell.is_marked else detail.usual
+        most_lines = min(detail.lines_for(cell), 2) if _is_important(cell) else detail.usual
         block = _wrapped(cell.text, column - 1, most_lines, is_marked=cell.is_marked)
-        if block[-1].endswith(_CUT) and (cell.is_marked or detail.usual > 1):
+        if block[-1].endswith(_CUT) and (_is_important(cell) or detail.usual > 1):
             return []
         blocks.append(block)
     return ["".join(part.ljust(column) for part in parts) for parts in zip_longest(*blocks, fillvalue="")]
@@ -101,13 +124,14 @@ def _side_by_side(cells: Sequence[Cell], members: Sequence[str], column: int, de
 def _one_below_another(cells: Sequence[Cell], members: Sequence[str], room: int, detail: _Detail) -> list[str]:
     """Members with the same fact share its lines."""
     if not detail.has_usual:
-        cells = [one for one in cells if one.is_marked] or cells[:1]
+        cells = list(filter(_is_important, cells)) or cells[:1]
     lines = []
     ordered = sorted(cells, key=lambda one: (not one.is_marked, one.text))
-    for (is_marked, text), alike in groupby(ordered, key=lambda one: (one.is_marked, one.text)):
+    for (is_marked, text), group in groupby(ordered, key=lambda one: (one.is_marked, one.text)):
+        alike = list(group)
         names = [one.member for one in alike]
         owner = "all: " if len(names) == len(members) else f"{', '.join(names)}: "
-        most_lines = detail.marked if is_marked else detail.usual
+        most_lines = detail.lines_for(alike[0])
         lines += _wrapped(text if len(members) == 1 else owner + text, room, most_lines, is_marked=is_marked)
     return lines
 

@@ -10,7 +10,6 @@ import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from ipaddress import ip_address
 from pathlib import Path
 
 from cryptography import x509
@@ -18,6 +17,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat,
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from backstay.cluster.certificates.generate import is_issued_by
+from backstay.https.certificate_names import is_valid_for, names_of
 
 SIZE_LIMIT_BYTES = 1 << 20
 AUTHORITY = "certificate authority"
@@ -164,24 +164,6 @@ def _authority_in_use(bundle: Sequence[x509.Certificate], signed: Sequence[Path]
 def _bytes(path: Path) -> bytes:
     with path.open("rb") as file:
         return file.read(SIZE_LIMIT_BYTES)
-
-
-def is_valid_for(names: frozenset[str], host: str) -> bool:
-    """Whether a certificate with these `names` is valid for `host`. `*.example.com` is valid for `cp1.example.com`."""
-    with contextlib.suppress(ValueError):
-        return str(ip_address(host)) in names
-    host = host.lower().removesuffix(".")
-    return not {host, f"*.{host.partition('.')[2]}"}.isdisjoint(map(str.lower, names))
-
-
-def names_of(certificate: x509.Certificate) -> frozenset[str]:
-    """The DNS names and IP addresses for which the certificate is valid."""
-    try:
-        alternatives = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except x509.ExtensionNotFound:
-        return frozenset()
-    addresses = (str(address) for address in alternatives.get_values_for_type(x509.IPAddress))
-    return frozenset([*alternatives.get_values_for_type(x509.DNSName), *addresses])
 
 
 def usages_of(certificate: x509.Certificate) -> tuple[str, ...]:

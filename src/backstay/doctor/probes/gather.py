@@ -18,6 +18,7 @@ from backstay.doctor.probes import (
     api_server,
     backups,
     disks,
+    encryption,
     log_files,
     machine,
     members,
@@ -58,6 +59,8 @@ _HASHES = suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster")
 _STATUS = suggest(OWN, "sudo backstay status")
 _FAILED_UNITS = suggest(READ_ONLY, "systemctl list-units --failed")
 _FIREWALL_SECONDS = 3.0
+_ENCRYPTION_SECONDS = 60.0
+"""Reading every Secret of a large cluster takes longer than the other probes, but it happens only if a key may be missing."""
 _WAITING_TYPES = ("notify", "notify-reload", "forking", "oneshot", "dbus")
 """With these values of Type=, systemd waits for a sign before it counts a unit as started."""
 
@@ -93,6 +96,7 @@ class Search:
     last_report: AssessmentReport | None = None
     """This host's record of the control-plane files in its last backup."""
     read_backups: ReadBackups = no_backups
+    given_up: tuple[str, ...] = ()
     probe: bool = False
     upgrade_to: str = ""
     seen: tuple[Survivor, ...] = ()
@@ -223,7 +227,11 @@ def _of_host(
     last = _completed(last, running | {"other_etcds": other_etcds})
     answers = server.result_or_error()
     last = last if isinstance(answers, Unknown) else replace(last, api_server=answers)
-    last = replace(last, vitals=known(signs.result_or_error()))
+    keys = Probes(_ENCRYPTION_SECONDS).start(
+        "whether the API server can decrypt etcd's values",
+        partial(encryption.lost_keys, last, search.last_report, search.given_up, search.read_backups),
+    )
+    last = replace(last, vitals=known(signs.result_or_error()), lost_keys=keys.result())
     losses = Probes(PROGRAM_SECONDS).start("the links to the other members", partial(peer_ports.losses, last))
     last = replace(log_files.with_last_end(last, host), lost_connections=losses.result())
     if isinstance(rule := firewall.result(), str):

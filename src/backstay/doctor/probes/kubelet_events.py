@@ -13,6 +13,7 @@ from backstay.doctor.facts import Facts
 from backstay.etcd.client import Client
 from backstay.etcd.messages.requests import prefix_end
 from backstay.host.logs import LONGEST, SHORT_LIFE_SECONDS, time_of
+from backstay.kube.event_time import last_observed
 from backstay.kube.safe_access import text
 from backstay.kube.values import JsonObject
 
@@ -43,7 +44,7 @@ def probe_failure(events: Iterable[JsonObject], now: float) -> str:
 
     Probes fail during each start too, so a failure counts only beside the kubelet's report of the end.
     """
-    dated = sorted((time_of(text(event, "lastTimestamp")) or 0, text(event, "message")) for event in events)
+    dated = sorted((time_of(last_observed(event)) or 0, text(event, "message")) for event in events)
     messages = [message for time, message in reversed(dated) if now - time < SHORT_LIFE_SECONDS]
     killing = next(filter(None, map(_KILLING.search, messages)), None)
     if killing is None:

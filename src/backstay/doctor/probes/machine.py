@@ -23,10 +23,11 @@ from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.host import Host, UnitState
 from backstay.host.accounts import ids_of
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, KUBELET, STOP_ORDER
-from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, systemd, systemd_unit
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover, systemd, systemd_unit
+from backstay.host.discovery.client_address import is_unresolvable
 from backstay.host.discovery.kubelet import flags_in_unit
 from backstay.host.discovery.pod_manifest import read_pod
-from backstay.host.discovery.urls import ADVERTISED, host_of, listening, port_of, urls_of
+from backstay.host.discovery.urls import ADVERTISED, host_of, is_address, listening, port_of, urls_of
 from backstay.host.manual import running_etcds
 from backstay.host.member.find import Members
 from backstay.host.member.kubelet import expired_certificate
@@ -163,10 +164,13 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
     facts = replace(facts, outdated_pods=_outdated_pods(facts, host) if has_static_pods else ())
     if etcd is None or etcd.data_dir is None:
         return facts
+    changed_file = _last_changed_file(etcd, etcd.data_dir)
     return replace(
         facts,
         release=release_of(etcd),
-        changed=_last_change(etcd, etcd.data_dir),
+        changed=datetime.fromtimestamp(changed_file.stat().st_ctime, UTC) if changed_file is not None else None,
+        changed_file=changed_file,
+        unresolved_names=_unresolved_names(etcd) if facts.etcd_processes and etcd.uses_host_network else (),
         newer_files=_newer_than_process(etcd, facts),
         program_problem="" if facts.serves else _why_not_started(host, etcd),
         has_no_container=not facts.serves and log_files.lacks_container(host, etcd),
@@ -222,6 +226,8 @@ def last_recovery(host: Host, clock: Clock, data_dir: Path | None = None) -> jou
 
 def stranger_answers(facts: Facts, options: ConnectionOptions) -> bool:
     """Whether a second etcd listens at the address of this host's etcd, and would answer in its place."""
+    if facts.kind is InstallationKind.STATEFULSET:
+        return False  # the pod has its own address, so no local process can answer in its place
     own = (
         {Endpoint.parse(url) for url in facts.installation.client_urls}
         if facts.strangers and facts.installation and not facts.installation.lasting_url
@@ -315,13 +321,19 @@ def _newer_than_process(etcd: Installation, facts: Facts) -> tuple[Path, ...]:
     return tuple(path for path, changed in change_times(etcd).items() if changed > started + _START_SECONDS)
 
 
-def _last_change(etcd: Installation, data_dir: Path) -> datetime | None:
+def _unresolved_names(etcd: Installation) -> tuple[str, ...]:
+    hosts = dict.fromkeys(map(host_of, urls_of(etcd.flags, "advertise-client-urls")))
+    return tuple(host for host in hosts if host and not is_address(host) and is_unresolvable(host))
+
+
+def _last_changed_file(etcd: Installation, data_dir: Path) -> Path | None:
     if etcd.container:
         return None  # docker writes to the settings of a container whenever it ends
+    if etcd.kind is InstallationKind.STATEFULSET:
+        return None  # its files were mounted or written when the Job started
     drop_ins = (file.parent for file in etcd.sources if file.parent.suffix == ".d")
     paths = (*etcd.sources, *drop_ins, *etcd.paths.values(), etcd.program or data_dir, data_dir)
-    times = [path.stat().st_ctime for path in paths if os.path.exists(path)]
-    return datetime.fromtimestamp(max(times), UTC) if times else None
+    return max(filter(os.path.exists, paths), key=lambda path: path.stat().st_ctime, default=None)
 
 
 def _moved_manifests(host: Host, found: EtcdHost, program: str) -> tuple[Path, ...]:
@@ -398,9 +410,10 @@ def _certificate_paths(facts: Facts) -> Iterator[CertificatePaths]:
     of_server = settings.paths if isinstance(settings, Installation) else {}
     if etcd is not None:
         peer_urls = [url for url in urls_of(etcd.flags, ADVERTISED) if url.startswith("https:")]
-        yield from paths_from_flags(
-            etcd.paths, frozenset(map(host_of, etcd.client_urls)), frozenset(map(host_of, peer_urls))
+        client_names = (
+            [etcd.credentials.server_name] if etcd.credentials.server_name else map(host_of, etcd.client_urls)
         )
+        yield from paths_from_flags(etcd.paths, frozenset(client_names), frozenset(map(host_of, peer_urls)))
         authority = Path(etcd.credentials.cacert) if etcd.credentials.cacert else None
         if etcd.credentials.cert:
             own, key = Path(etcd.credentials.cert), Path(etcd.credentials.key)

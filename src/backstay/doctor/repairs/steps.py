@@ -28,6 +28,7 @@ from backstay.durable.rename import move
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
+from backstay.etcd.messages.transactions import Compare, Operation
 from backstay.host import Host
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import HostFiles
@@ -36,11 +37,15 @@ from backstay.host.member.find import Members
 from backstay.host.member.interface import HostMember
 from backstay.host.member.kubelet import Kubelet
 from backstay.host.member.unit import UnitMember
+from backstay.kube.encryption.configuration import read_configuration
+from backstay.kube.encryption.encrypted_values import encrypted_values
+from backstay.kube.encryption.shadowed_values import encrypted_again
 from backstay.recover.host import kubelet_certificate
 from backstay.recover.join.comparison import compare_learner
 from backstay.repository.points.companions import CompanionFile
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
+from backstay.sources.live import LiveSource
 from backstay.text.plural import counted
 from backstay.text.typed_json import from_json, to_json
 from backstay.text.values import MemberId, hex_id
@@ -529,6 +534,31 @@ class Promote(Step):
                         if difference := compare_learner(membership, options.only(health.endpoint)):
                             raise errors.MEMBERS_DISAGREE.error(f"the learner lacks data of the cluster: {difference}")
                     membership.promote(member.peer_urls, hex_id(self.member))
+
+
+@dataclass(frozen=True)
+class EncryptAgain(Step):
+    """Encrypt the values again that the API server would decrypt with the wrong one of two aescbc keys with the same name.
+
+    `path` is the EncryptionConfiguration. Each value keeps its content and its key, so there is nothing to undo.
+    """
+
+    path: Path
+    etcd_prefix: str
+
+    def __str__(self) -> str:
+        return (
+            "re-encrypt, with their own key, the objects for which the API server would pick the other key of that name"
+        )
+
+    def apply(self, machine: Machine) -> None:
+        decryption = read_configuration(text_of(self.path) or "", str(self.path))
+        client = Client(machine.cluster, clock=machine.clock)
+        with LiveSource(client) as cluster:
+            for resource, item in encrypted_values(cluster, self.etcd_prefix):
+                if (value := encrypted_again(decryption, resource, item)) is not None:
+                    is_unchanged = Compare.mod_revision(item.key, "=", item.mod_revision)
+                    client.kv.txn((is_unchanged,), (Operation.put(item.key, value, lease=item.lease),))
 
 
 @dataclass(frozen=True)

@@ -123,10 +123,12 @@ def _settings(facts: Facts) -> CellDraft:
         draft.mark(facts.installation.settings_problem)
     if facts.newer_files:
         draft.add(f"changed since the start: {', '.join(path.name for path in facts.newer_files)}")
-    elif facts.changed is not None:
-        draft.add(f"last changed {moment_text(facts.changed, facts.now)} UTC")
-    if ends := [one.not_after for one in facts.certificates if one.not_after is not None and one.not_after > facts.now]:
-        draft.add(f"certificates valid until {day_text(min(ends), facts.now)}")
+    elif facts.changed is not None and facts.changed_file is not None:
+        name = facts.changed_file if facts.changed_file == facts.data_dir else facts.changed_file.name
+        draft.add(f"{name} last changed {moment_text(facts.changed, facts.now)} UTC")
+    ends = [(one.not_after, one.path.name) for one in facts.certificates if one.not_after and one.not_after > facts.now]
+    for end, name in sorted(ends)[:1]:
+        draft.add(f"{name} expires first, on {day_text(end, facts.now)}")
     return draft
 
 

@@ -8,9 +8,10 @@ from statistics import median
 from backstay.cluster.port_probe import LOSS_ATTEMPTS
 from backstay.doctor.facts import Answer, Facts, Peer
 from backstay.doctor.sheet.cells import Cell, CellDraft, Row, quoted, seconds_text
-from backstay.doctor.vitals.episodes import REPEATS
+from backstay.doctor.vitals.episodes import REPEATS, Course
+from backstay.doctor.vitals.log_events import EventKind
 from backstay.doctor.vitals.member import Vitals
-from backstay.doctor.vitals.symptoms import Sign, find_symptoms
+from backstay.doctor.vitals.symptoms import Sign, find_symptoms, settled_at
 from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import share_an_endpoint
 from backstay.etcd.health import LAG_LIMIT, EndpointHealth
@@ -191,8 +192,21 @@ def _add_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
     elif len(connected) < len(others):
         draft.mark(f"connected to {len(connected)} of {len(others)}")
     if member.load is not None and member.load.round_trips:
-        draft.add(seconds_text(member.load.round_trip_seconds / member.load.round_trips))
+        draft.add(seconds_text(member.load.round_trip_seconds / member.load.round_trips) + " since its start")
+    _add_lost_connections(draft, member, facts)
     elections = sum(period.gain.elections for period in member.last_hour)
     is_symptom = any(one.sign is Sign.ELECTIONS for one in find_symptoms(facts.vitals))
     if elections:
         draft.add(f"{counted(elections, 'election')} in the last hour", is_unusual=is_symptom and elections >= REPEATS)
+
+
+def _add_lost_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
+    """Every restart breaks connections, so only later failures count, and they are unusual only beside a symptom."""
+    is_unusual = any(one.course is not Course.OVER for one in find_symptoms(facts.vitals))
+    is_unusual = is_unusual or any(health.problem is not None for health in _asked(facts))
+    lost = [event for event in member.events(EventKind.PEER_LOST) if event.time > settled_at(facts.vitals)]
+    if lost and is_unusual:
+        telling = [event for event in lost if "became inactive" in event.detail] or lost
+        draft.mark(f"{counted(len(lost), 'connection')} lost in the last hour: {quoted(telling[-1].detail)}")
+    if member.watched_load is not None and (failed := member.watched_load.failed_messages):
+        draft.add(f"{counted(failed, 'message')} to other members failed now", is_unusual=is_unusual)

@@ -420,6 +420,30 @@ def _get_data(facts: Facts, proof: Finding) -> Advice:
     return _join_or_ask(facts, proof) if proof.code == ALREADY_MEMBER.code else recovery.restore(facts)
 
 
+def _awaits_first_start(facts: Facts) -> bool:
+    """Check whether the cluster has added this member, and only its stopped kubelet or unit keeps it from joining."""
+    if not facts.has_no_data or not is_guarded(facts.flags) or facts.etcd_processes or facts.lines:
+        return False
+    own = set(urls_of(facts.flags, ADVERTISED))
+    listed = (member for answer in facts.peer_answers for member in answer.members)
+    is_added = any(not member.name and own.intersection(member.peer_urls) for member in listed)
+    return is_added and bool(service.stopped_starter(facts))
+
+
+@rule(
+    Link.PROCESS,
+    "etcd-not-running",
+    DIRECTORY_NO_MEMBER,
+    when=_awaits_first_start,
+    summary=lambda facts: (
+        f"This member was added but has never started, because {service.stopped_starter(facts)} is stopped"
+    ),
+)
+def never_started(facts: Facts, proof: Finding) -> Advice:
+    """A member that joins has no data yet, and --initial-cluster-state=existing keeps it from creating a cluster."""
+    return service.start_etcd(facts)
+
+
 no_data = rule(
     Link.MEMBER,
     "database-damaged",

@@ -11,7 +11,7 @@ from ipaddress import ip_address
 from backstay.cluster import flag_values
 from backstay.cluster.port_probe import LOSS_ATTEMPTS
 from backstay.doctor import recovery, service
-from backstay.doctor.chain import Link
+from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.repairs.steps import Move, Step, StopUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
@@ -118,6 +118,10 @@ OTHER_CLIENTS = declare(
     "not use the etcd of Kubernetes",
 )
 
+_CORRECT_CLIENT_NAME = (
+    "add the name in --advertise-client-urls to DNS or /etc/hosts, or advertise another address; until then, clients that use "
+    "this name cannot connect"
+)
 _LISTEN = "listen-peer-urls"
 _EXPECTED_CLIENTS = frozenset({"kube-apiserver", "etcd", "etcdctl", "backstay", "k3s", "rke2", "k3s-server", "k0s"})
 _PROXIES = "HTTP_PROXY HTTPS_PROXY ALL_PROXY http_proxy https_proxy all_proxy"
@@ -135,6 +139,9 @@ _TIME_TO_BIND = timedelta(minutes=1)
 def addresses(facts: Facts) -> Iterator[Finding]:
     """Check every address on which etcd would listen, for clients, for other members and for metrics."""
     etcd = facts.installation
+    if etcd is not None and (names := _unresolved_client_names(facts)):
+        found = NAME_UNRESOLVED.at(str(etcd), f"this host cannot resolve host {names[0]}", remedy=_CORRECT_CLIENT_NAME)
+        yield replace(found, severity=Severity.WARNING)
     if etcd is None or etcd.data_dir is None or facts.serves or etcd.has_own_network:
         return
     for name, host in absent_addresses(facts.flags, facts.addresses):
@@ -142,15 +149,22 @@ def addresses(facts: Facts) -> Iterator[Finding]:
         yield ADDRESS_NOT_HERE.at(
             str(etcd.found_in), f"--{name} has {host}, but the addresses of this host are: {here}"
         )
-    names = {process.pid: process.name for process in facts.processes}
+    programs = {process.pid: process.name for process in facts.processes}
     for other in facts.listeners if not facts.etcd_processes else ():
-        if other.pid is not None and other.pid in names and needs_socket(etcd.flags, other.address, other.port):
+        if other.pid is not None and other.pid in programs and needs_socket(etcd.flags, other.address, other.port):
             who = "a second etcd with the PID" if other.pid in facts.strangers else "process"
-            evidence = f"{who} {other.pid} ({names[other.pid]}) uses this port"
+            evidence = f"{who} {other.pid} ({programs[other.pid]}) uses this port"
             yield PORT_TAKEN.at(f"{other.address}:{other.port}", evidence)
     if (old := _listener_of_old_process(facts)) is not None:
         evidence = f"process {old.pid}, from an earlier start of this etcd, still uses this port and does not answer"
         yield PORT_TAKEN.at(f"{old.address}:{old.port}", evidence)
+
+
+def _unresolved_client_names(facts: Facts) -> tuple[str, ...]:
+    """If doctor has reached an etcd that is unhealthy, that etcd has a more important problem."""
+    etcd = facts.installation
+    is_unreached = etcd is not None and host_of(etcd.endpoint) in facts.unresolved_names
+    return facts.unresolved_names if facts.serves or is_unreached else ()
 
 
 @check("connections", "connections between the members")
@@ -393,7 +407,20 @@ def proxy(facts: Facts, proof: Finding) -> Advice:
     )
 
 
-@rule(Link.MEMBER, "settings-wrong", NAME_UNRESOLVED)
+def _summary_of_unresolved(facts: Facts) -> str:
+    if not (names := _unresolved_client_names(facts)):
+        return NAME_UNRESOLVED.headline
+    state = "etcd is accepting requests, but" if facts.serves else "doctor could not connect to etcd, because"
+    return f"{state} its advertised name {names[0]} does not resolve on this host"
+
+
+@rule(
+    Link.MEMBER,
+    "settings-wrong",
+    NAME_UNRESOLVED,
+    role=lambda facts, proof: Role.RISK if facts.serves and proof.severity is Severity.WARNING else Role.CAUSE,
+    summary=_summary_of_unresolved,
+)
 def name_unresolved(facts: Facts, proof: Finding) -> Advice:
     """Show the address that this host has for the name."""
     found = _NAME.search(proof.evidence)

@@ -188,7 +188,7 @@ def processes(facts: Facts) -> Iterator[Finding]:
     if not own and not listens and not (facts.serves and not port):
         yield ETCD_NOT_RUNNING.at(str(etcd), f"no process of etcd runs, and no program listens on port {port}")
     elif own and (is_silent or not (listens or facts.serves)):
-        why = "it does not answer yet" if listens or etcd.has_own_network else f"does not listen on port {port}"
+        why = "it does not respond to doctor" if listens or etcd.has_own_network else f"does not listen on port {port}"
         found = ETCD_NOT_LISTENING.at(str(etcd), f"process {own[0].pid} runs, but {why}")
         if own[0].has_other_network and etcd.uses_host_network:
             evidence = f"process {own[0].pid} runs in another network namespace than this host"
@@ -259,7 +259,9 @@ def solved(facts: Facts, proof: Finding) -> Advice:
 )
 def not_listening(facts: Facts, proof: Finding) -> Advice:
     """It may be starting, or wait for the other members."""
-    unknown = Unknown("whether it serves other clients", "a firewall may block doctor")
+    problems = [health.problem for health in facts.live.healths if health.problem] if facts.live is not None else []
+    why = (problems[0].why or problems[0].what) if problems else "doctor has not connected to it"
+    unknown = Unknown("whether it serves other clients", f"doctor's own request failed: {why}" if problems else why)
     return Decision(proof.remedy, service.etcd_log(facts), unknown if proof.severity is not Severity.ERROR else None)
 
 

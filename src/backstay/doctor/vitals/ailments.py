@@ -14,11 +14,13 @@ from statistics import mean
 
 from backstay.doctor.vitals.counters import Counters, Period
 from backstay.doctor.vitals.episodes import (
+    REPEATS,
     Course,
     backups_during,
     course_of_events,
     course_of_periods,
     delays_of,
+    episodes_of,
     events_text,
     overlap,
     period_text,
@@ -28,6 +30,7 @@ from backstay.doctor.vitals.member import Vitals
 from backstay.doctor.vitals.symptoms import (
     Sign,
     Symptom,
+    elections_of,
     find_symptoms,
     repeated_large_requests,
     restarts_of,
@@ -145,12 +148,41 @@ def _slow_disk(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
     elif slow:
         proofs = [f"{slow_syncs(slow[-1].gain)} {period_text(slow[-1])}"]
         course = max(course, course_of_periods(slow, member))
-    elif len(logged) < 2:
+    elif len(logged) < 2 and not _stalls_in_turn(member, members):
         return None
     if logged:
         proofs.append(f"its log has {events_text(logged, 'slow sync')}")
+    if (shared := _stalls_in_turn(member, members)) is not None and shared > course:
+        total = sum(stalled_syncs(one, members) for one in members)
+        proofs.append(f"the members had {total} syncs of over 1 s in the last hour")
+        course = shared
     evidence = "; ".join(proofs) + backups_during(logged[-1:], slow[-1:], members)
     return Ailment(cause=Cause.DISK, member=member, evidence=evidence, course=course)
+
+
+def stalled_syncs(member: Vitals, members: Sequence[Vitals]) -> int:
+    """Count the syncs of `member` that took over a second in the last hour, from its log or else from its metrics."""
+    if member.log is not None:
+        return len(delays_of(member, members, EventKind.SLOW_SYNC))
+    periods = (period for period in member.last_hour if not (period.has_backup or period.gain.defragmentations))
+    return sum(period.gain.syncs_over_1s for period in periods)
+
+
+def _stalls_in_turn(member: Vitals, members: Sequence[Vitals]) -> Course | None:
+    """Return the course of the stalled syncs of the whole cluster if `member` is one of several that had some, else None.
+
+    Symptoms are counted over all members, so their cause must be too: a stalled leader loses its role, and the next stall hits
+    its successor.
+    """
+    counts = [stalled_syncs(one, members) for one in members]
+    if not stalled_syncs(member, members) or sum(map(bool, counts)) < 2 or sum(counts) < REPEATS:
+        return None
+    if (elections := elections_of(members)) is not None and elections.course is not Course.OVER:
+        return elections.course
+    logged = [event for one in members for event in delays_of(one, members, EventKind.SLOW_SYNC)]
+    episodes = episodes_of(sorted(logged, key=lambda event: event.time))
+    course = course_of_events([episode[-1] for episode in episodes], member.now, members)
+    return None if course is Course.OVER else course
 
 
 def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 
 from backstay.doctor.vitals.counters import ROUND_TRIPS, SYNCS
 from backstay.etcd.metrics_page import Metrics
+
+LAST_SYNC_BUCKET_SECONDS = 8.192
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -19,6 +20,8 @@ class Load:
     round_trips: int
     round_trip_seconds: float
     syncs: Mapping[str, int]
+    failed_messages: int = 0
+    """The raft messages that could not be sent to other members."""
 
     def __sub__(self, earlier: Load) -> Load:
         return Load(
@@ -26,13 +29,13 @@ class Load:
             round_trips=max(0, self.round_trips - earlier.round_trips),
             round_trip_seconds=max(0.0, self.round_trip_seconds - earlier.round_trip_seconds),
             syncs=dict(Counter(self.syncs) - Counter(earlier.syncs)),
+            failed_messages=max(0, self.failed_messages - earlier.failed_messages),
         )
 
     @property
     def longest_sync(self) -> float:
-        """An upper bound in seconds; 0 if none is known."""
-        bound = max(map(float, self.syncs), default=0.0)
-        return bound if math.isfinite(bound) else 0.0
+        """An upper bound in seconds: 0 without a sync, and infinity above `LAST_SYNC_BUCKET_SECONDS`."""
+        return max(map(float, self.syncs), default=0.0)
 
 
 def load_of(metrics: Metrics) -> Load:
@@ -48,4 +51,5 @@ def load_of(metrics: Metrics) -> Load:
         round_trips=metrics.count(f"{ROUND_TRIPS}_count"),
         round_trip_seconds=metrics.total(f"{ROUND_TRIPS}_sum"),
         syncs=syncs,
+        failed_messages=metrics.count("etcd_network_peer_sent_failures_total"),
     )

@@ -30,6 +30,7 @@ class EventKind(StrEnum):
     """A process has ended in order, and another one has followed."""
     SERVING = "serving"
     PEER_CONNECTED = "peer connected"
+    PEER_LOST = "peer lost"
 
 
 PHRASES = {
@@ -47,6 +48,9 @@ SETTLING_SECONDS = 5
 
 _KINDS = {phrase: kind for kind, phrases in PHRASES.items() for phrase in phrases}
 _KINDS |= {SERVES: EventKind.SERVING, " became active": EventKind.PEER_CONNECTED}
+_KINDS |= dict.fromkeys(
+    (" became inactive", "lost TCP streaming connection", "lost the TCP streaming connection"), EventKind.PEER_LOST
+)
 _DURATION = re.compile(
     r'(?:"(?:took|time spent|exceeded-duration)": ?"|duration of |too long \(|timeout for )((?:\d+(?:\.\d+)?(?:ms|h|m|s))+)'
 )
@@ -74,7 +78,10 @@ _LINES_BEFORE = 200
 
 
 class Event(NamedTuple):
-    """It has ended at `time`, after so many `seconds`. `detail` is the key of a heavy request, or the reason for a crash."""
+    """It has ended at `time`, after so many `seconds`.
+
+    `detail` is the key of a heavy request, the reason for a crash, or the message about a lost peer.
+    """
 
     kind: EventKind
     time: float
@@ -160,6 +167,8 @@ def _events(lines: Sequence[DatedLine]) -> Iterator[Event]:
             yield Event(kind, time, seconds or time - (defragments_since or time))
         elif kind is EventKind.ELECTION and awaits_leader:  # every process begins without a leader
             awaits_leader = False
+        elif kind is EventKind.PEER_LOST:
+            yield Event(kind, time, detail=message_of(text))
         elif kind is not EventKind.SLOW_REQUEST:
             yield Event(kind, time, seconds)
         elif request := _slow_request(time, seconds, text):

@@ -63,7 +63,7 @@ class Symptom(NamedTuple):
 
 def find_symptoms(members: Sequence[Vitals]) -> list[Symptom]:
     """All symptoms. Restarts and limits come first, and then the delays of the slowest member."""
-    settled = SETTLING_SECONDS + max(map(_last_start, members), default=0)  # earlier delays may be due to a stop
+    settled = settled_at(members)
     found = [restarts_of(member, members) for member in members]
     found += map(_failed_start, members)
     found += map(_open_files, members)
@@ -75,8 +75,13 @@ def find_symptoms(members: Sequence[Vitals]) -> list[Symptom]:
             _large_requests(member, members),
             _counted_failures(member, settled),
         )
-    found.append(_elections(members, settled))
+    found.append(elections_of(members))
     return [symptom for symptom in found if symptom is not None] or list(_earlier_stall(members))
+
+
+def settled_at(members: Sequence[Vitals]) -> float:
+    """Return the time since which all members have been running. Earlier events may be due to a restart."""
+    return SETTLING_SECONDS + max(map(_last_start, members), default=0)
 
 
 def symptoms_text(symptoms: Sequence[Symptom]) -> str:
@@ -294,8 +299,9 @@ def _one_after_another(events: Sequence[Event]) -> int:
     return len(ends) - 1
 
 
-def _elections(members: Sequence[Vitals], settled: float) -> Symptom | None:
+def elections_of(members: Sequence[Vitals]) -> Symptom | None:
     """The elections since all members run, without those that somebody has asked for."""
+    settled = settled_at(members)
     moves = sum(period.gain.leader_moves for member in members for period in member.last_hour)
     count = returns = 0
     for member in members:

@@ -24,6 +24,7 @@ from backstay.host.discovery import (
     systemd,
     systemd_unit,
 )
+from backstay.host.discovery.client_address import with_working_address
 from backstay.host.discovery.host_files import HostFiles, Presence
 from backstay.host.discovery.identity import with_own_addresses
 from backstay.host.discovery.installation import (
@@ -82,7 +83,7 @@ def discover(
             found.append(reader())
         except (OSError, ValueError) as problem:
             findings.append(_unreadable(files, origin, problem))
-    installations = with_own_addresses(_without_repetitions(found))
+    installations = [with_working_address(etcd, root) for etcd in with_own_addresses(_without_repetitions(found))]
     selected = [etcd for etcd in installations if _is_selected(etcd, data_dir, endpoints)]
     chosen = min(selected or installations, key=_rank, default=None)
     server = k3s_rke2.describe(files, servers[0]) if servers else None

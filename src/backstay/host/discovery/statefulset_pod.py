@@ -10,9 +10,11 @@ from urllib.parse import urlsplit
 from backstay.durable.state_directory import POD_SETTINGS
 from backstay.etcd.connection_options import Endpoint
 from backstay.host.discovery import etcd_flags, systemd, systemd_unit
+from backstay.host.discovery.client_address import certified_hosts, verified_as
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind
 from backstay.host.discovery.pod_manifest import version_of
+from backstay.host.discovery.urls import host_of, urls_of
 from backstay.text.typed_json import from_json
 
 FILE = POD_SETTINGS
@@ -36,12 +38,26 @@ def read_pod(files: HostFiles) -> Installation:
     pod = from_json(PodSettings, json.loads(files.read(FILE)))
     service = systemd_unit.UnitService([FILE], "", {}, "/")
     found = systemd.describe(files, FILE, InstallationKind.STATEFULSET, pod.flags, service)
-    return replace(
-        found, client_urls=(_own_url(found, pod.address), *pod.aliases), image=pod.image, version=version_of(pod.image)
-    )
+    own = _with_certified_name(found, _own_endpoint(found, pod.address))
+    return replace(own, client_urls=(*own.client_urls, *pod.aliases), image=pod.image, version=version_of(pod.image))
 
 
-def _own_url(etcd: Installation, address: str) -> str:
+def _with_certified_name(etcd: Installation, endpoint: Endpoint) -> Installation:
+    """Return `etcd` at `endpoint`. Clients use the advertised name, so the certificate does not need the name of the pod."""
+    at_pod = replace(etcd, client_urls=(str(endpoint),))
+    if not endpoint.is_tls:
+        return at_pod
+    certified = certified_hosts(etcd, [endpoint.host, *map(host_of, urls_of(etcd.flags, "advertise-client-urls"))])
+    if not certified or endpoint.host in certified:
+        return at_pod
+    pod_name = endpoint.host.partition(".")[0]
+    for host in certified:
+        if host.partition(".")[0] == pod_name:
+            return replace(etcd, client_urls=(str(replace(endpoint, host=host)),))
+    return verified_as(at_pod, certified[0])
+
+
+def _own_endpoint(etcd: Installation, address: str) -> Endpoint:
     """A pod often advertises its Service too, which leads to any member. Its peer URL always leads to the pod itself."""
     peer = urlsplit(etcd.flags.get("initial-advertise-peer-urls", "").partition(",")[0]).hostname or ""
     host = address if peer in (*etcd_flags.LOOPBACK, *etcd_flags.EVERYWHERE) else peer
@@ -51,4 +67,4 @@ def _own_url(etcd: Installation, address: str) -> str:
     outside = min(
         endpoints, key=lambda endpoint: (endpoint.is_unix, endpoint.host != host, endpoint.host in etcd_flags.LOOPBACK)
     )
-    return str(replace(outside, host=host))
+    return replace(outside, host=host)

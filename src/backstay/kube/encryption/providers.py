@@ -86,6 +86,17 @@ def open_cbc(secret: bytes, body: bytes, etcd_key: bytes = b"") -> bytes | None:
     return None if plain is None or is_garbage(plain) else plain
 
 
+def encrypt_cbc(secret: bytes, plain: bytes, initialisation_vector: bytes) -> bytes:
+    """Encrypt `plain` as aescbc does. The result does not include the label."""
+    from cryptography.hazmat.primitives.ciphers import Cipher
+    from cryptography.hazmat.primitives.ciphers.algorithms import AES
+    from cryptography.hazmat.primitives.ciphers.modes import CBC
+
+    size = _BLOCK - len(plain) % _BLOCK
+    encryptor = Cipher(AES(secret), CBC(initialisation_vector)).encryptor()
+    return initialisation_vector + encryptor.update(plain + bytes([size]) * size) + encryptor.finalize()
+
+
 def is_garbage(plain: bytes) -> bool:
     """Whether `plain` is in no encoding that an API server stores. Random bytes may begin with a brace, but are not UTF-8."""
     encoding, _ = encoding_of(plain)

@@ -17,6 +17,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from backstay.kube.compare import MISSING, compare_objects
+from backstay.kube.event_time import last_observed
 from backstay.kube.history.revisions import Author, authors
 from backstay.kube.redaction import is_secret
 from backstay.kube.safe_access import has_condition, mapping, mappings, text
@@ -143,7 +144,7 @@ def _name(identity: Identity) -> tuple[str, str, str, str]:
 def _time(obj: KubernetesObject, wrote: tuple[Author, ...], event: str) -> str:
     json = obj.json
     if obj.identity.resource == "events":
-        return text(json, "lastTimestamp") or text(json, "eventTime") or text(json, "metadata", "creationTimestamp")
+        return last_observed(json) or text(json, "metadata", "creationTimestamp")
     if event == "created":
         return text(json, "metadata", "creationTimestamp")
     times = [

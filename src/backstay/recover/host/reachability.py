@@ -15,7 +15,7 @@ from cryptography import x509
 
 from backstay import errors
 from backstay.cluster.certificates.generate import certificate_pem
-from backstay.cluster.certificates.inspect import is_trusted, is_valid_for, names_of, usages_of
+from backstay.cluster.certificates.inspect import is_trusted, usages_of
 from backstay.cluster.etcd_binary import version_numbers
 from backstay.cluster.etcd_search import release_of
 from backstay.cluster.peer_handshake import Fault, try_peer
@@ -25,6 +25,7 @@ from backstay.host import Host
 from backstay.host.discovery import HostFiles, Installation
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, absent_addresses, host_of, port_of, urls_of
 from backstay.host.member.interface import Obstacle
+from backstay.https.certificate_names import is_valid_for, names_of
 from backstay.https.loopback import is_loopback
 from backstay.verdict.description import describe, describe_links
 from backstay.verdict.verdicts import Members, Reconnect

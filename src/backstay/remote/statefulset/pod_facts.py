@@ -19,6 +19,7 @@ from backstay.host.container_exit import ContainerExit
 from backstay.host.discovery import command_lines, etcd_flags
 from backstay.host.discovery.urls import port_of, urls_of
 from backstay.host.logs import Log, parse_log, time_of
+from backstay.kube.event_time import last_observed
 from backstay.kube.safe_access import has_condition, mapping, mappings, text
 from backstay.kube.values import JsonObject
 from backstay.remote.statefulset.pod_log import log_lines
@@ -176,7 +177,7 @@ def _last_warning(statefulset: StatefulSet, name: str, now: float) -> str:
         events = list(mappings(answer.body, "items"))
     warnings = []
     for event in events:
-        time = time_of(text(event, "lastTimestamp") or text(event, "eventTime")) or now
+        time = time_of(last_observed(event)) or now
         if text(event, "type") == "Warning" and text(event, "involvedObject", "name") == name and now - time < HOUR:
             warnings.append((text(event, "reason") != "BackOff", time, text(event, "message")))
     return max(warnings)[-1] if warnings else ""

@@ -101,6 +101,8 @@ def search_for(
     try:
         reached = _reach(connection, discovery, host, environment)
         options, notes = reached.options, reached.reasons
+        if discovery.chosen is None and reached.installation is not None and reached.installation.process:
+            discovery = replace(discovery, found=(reached.installation,), chosen=reached.installation)
     except errors.Usage:
         raise
     except errors.NoEtcdFound:
@@ -146,10 +148,12 @@ def search_for(
         counts_since=partial(_counts_since, cluster, access, host),
         read_troubles=partial(_read_troubles, places, last_backups, access, host),
     )
-    if cluster is None or not last_backups:
+    if cluster is None:
         return search
     read_backups = partial(read_saved_backups, cluster, access, silent_repositories(cluster, host))
-    return replace(search, last_report=last_report(cluster, access), read_backups=read_backups)
+    return replace(
+        search, last_report=last_report(cluster, access), read_backups=read_backups, given_up=cluster.given_up
+    )
 
 
 def _backups_of(

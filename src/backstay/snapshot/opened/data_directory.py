@@ -94,6 +94,8 @@ def open_directory(
                 _apply(tail, log, found, adopt_log=adopt_log)
         elif file is not None and database_alone:
             tail = None
+        elif file is not None and not segments:
+            raise _without_wal(path, file.path, wal_directory or member / "wal")
         else:
             raise errors.DIRECTORY_INCONSISTENT.error(
                 f"the database and the log of `{path}` do not match"
@@ -121,6 +123,19 @@ def open_directory(
         )
         opened.pop_all()
         return store
+
+
+def _without_wal(path: Path, database: Path, wal_directory: Path) -> errors.BackstayError:
+    return errors.DIRECTORY_INCONSISTENT.error(
+        f"`{path}` has a database, but no write-ahead log (WAL)",
+        where=str(path),
+        why=f"`{wal_directory}` contains no WAL files, and the database alone may be missing the newest writes",
+        next_step=advice(
+            "if etcd was started with --wal-dir, specify that directory with --source-wal-dir. Otherwise use `{}` as the source "
+            "instead of the directory; a restore then needs --skip-hash-check",
+            database,
+        ),
+    )
 
 
 def is_data_directory(path: Path) -> bool:

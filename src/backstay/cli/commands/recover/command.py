@@ -46,7 +46,7 @@ from backstay.recover.distributions import Distribution, distribution_of
 from backstay.recover.host.eligibility import refuse_manual_member
 from backstay.recover.host.new_host import is_new
 from backstay.recover.lock import refuse_other_administrator
-from backstay.resolve.manual_etcd import host_for, refuse_unknown_start
+from backstay.resolve.manual_etcd import host_for, refuse_member_of_several, refuse_unknown_start
 from backstay.resolve.recovery.choice import SourceRequest
 from backstay.resolve.recovery.host import RecoveryHost
 from backstay.resolve.recovery.later_pki import only_pki_is_missing
@@ -240,6 +240,8 @@ def command(
     host = host_for(sources.access, data_dir=request.data_dir, cluster=sources.cluster, saves=not call.dry_run)
     if isinstance(request.mode, NewData) and not (request.source.text or request.mode.distribution):
         refuse_unknown_start(host, sources.access)
+    if isinstance(request.mode, NewData) and not request.mode.distribution:
+        refuse_member_of_several(host, request.source.text)
     with owning_etcd(isinstance(host, ManualHost)):
         return _recover_this_host(call, host, request)
 

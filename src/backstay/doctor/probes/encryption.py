@@ -1,0 +1,164 @@
+"""Checks whether the API server's EncryptionConfiguration decrypts etcd's values, and finds the missing keys in the backups."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+from functools import cache, partial
+
+from backstay import errors
+from backstay.backups.assessment.findings import BACKUP_UNREADABLE
+from backstay.backups.assessment.last_report import AssessmentReport
+from backstay.backups.companions.host_keys import HostKeys, read_host_keys
+from backstay.backups.companions.paths import ENCRYPTION, encryption_configurations
+from backstay.doctor.facts import Facts, LostKeys
+from backstay.doctor.saved_backup import ReadBackups, SavedBackup
+from backstay.errors.unknown import Unknown
+from backstay.etcd.client import Client
+from backstay.formats.assessment import Answer
+from backstay.host.discovery import HostFiles
+from backstay.kube.encryption.configuration import read_configuration
+from backstay.kube.encryption.decryption import Decryption, label_of
+from backstay.kube.encryption.encrypted_values import EncryptedValue, encrypted_values
+from backstay.kube.encryption.key_list import keys_of, with_key
+from backstay.kube.encryption.missing_keys import FindUnreadable, with_missing_keys
+from backstay.kube.encryption.readability import Outcome, ValueGroup, check_value
+from backstay.kube.encryption.shadowed_values import encrypted_again, has_same_names, key_of
+from backstay.sources import key_text
+from backstay.sources.live import LiveSource
+
+_LOCAL_KEYS = ("k8s:enc:aescbc:", "k8s:enc:aesgcm:", "k8s:enc:secretbox:")
+"""The labels of the values whose keys are in the file. The keys of a KMS provider are in no backup."""
+
+
+def lost_keys(
+    facts: Facts, report: AssessmentReport | None, given_up: Collection[str], read_backups: ReadBackups
+) -> LostKeys | None:
+    """Return what the API server's configuration is missing, or None if nothing suggests or confirms a missing key."""
+    if not facts.serves or facts.api_server is None or facts.discovery is None or facts.options is None:
+        return None
+    host = read_host_keys(HostFiles(facts.root), facts.discovery)
+    if host is None or not _is_suspect(host, facts, report):
+        return None
+    present = host.text if host.text.strip() else ""
+    if present and not _is_valid(present):
+        return None  # the API server's log shows the mistake, and the file may contain a key that is in no backup
+
+    with LiveSource(Client(facts.options)) as cluster:
+        values = [
+            value
+            for value in encrypted_values(cluster, host.etcd_prefix)
+            if label_of(value.item.value).startswith(_LOCAL_KEYS) and key_text(value.item.key) not in given_up
+        ]
+    find_unreadable = cache(partial(_without_key, values))
+    lost = LostKeys(
+        path=host.path,
+        etcd_prefix=host.etcd_prefix,
+        is_file_missing=bool(host.path) and not present,
+        unreadable=find_unreadable(present),
+        text=present,
+    )
+    if lost.unreadable or lost.is_file_missing:
+        lost = _with_saved_keys(lost, find_unreadable, read_backups)
+        if lost.text != present:
+            lost = replace(lost, text=_with_oldest_key_first(lost.text, values))
+    elif shadowed := _count_shadowed(present, values):
+        lost = replace(lost, shadowed=shadowed)
+    else:
+        return None
+    decryption = _decryption(lost.text)
+    has_ambiguous_keys = any(has_same_names(decryption, resource) for resource in {one.resource for one in values})
+    return replace(lost, has_same_names=has_ambiguous_keys)
+
+
+def _is_suspect(host: HostKeys, facts: Facts, report: AssessmentReport | None) -> bool:
+    """Reading every Secret is expensive, so it needs a reason: a failing API server, or a difference from the last backup."""
+    assert facts.api_server is not None
+    waits_for_etcd = "etcd" in facts.api_server.failed_checks
+    if host.path and (not host.text.strip() or (facts.is_api_server_down and not waits_for_etcd)):
+        return True
+    if report is None:
+        return False
+    if any(finding.code == BACKUP_UNREADABLE.code for finding in report.findings):
+        return True
+    saved = {entry for entry in report.key_files.values() if entry.startswith(ENCRYPTION)}
+    return bool(saved) and f"{ENCRYPTION} {hashlib.sha256(host.text.encode()).hexdigest()}" not in saved
+
+
+def _with_saved_keys(lost: LostKeys, find_unreadable: FindUnreadable, read_backups: ReadBackups) -> LostKeys:
+    """Add keys from the newest backups until every value is readable.
+
+    If that needs an identity, `backup` is the newest backup that could decrypt its own values when it was taken.
+    """
+    locked: SavedBackup | None = None
+    try:
+        with contextlib.closing(read_backups()) as backups:
+            for backup in backups:
+                if backup.files is None and locked is None and backup.assessment.readable is not Answer.NO:
+                    locked = backup
+                saved = list(_configurations_in(backup, lost.path))
+                text = with_missing_keys(lost.text or saved[0], saved, find_unreadable) if saved else lost.text
+                if text != lost.text:
+                    lost = replace(lost, text=text, backup=backup)
+                if lost.text and not find_unreadable(lost.text):
+                    return lost
+    except errors.BackstayError as problem:
+        if lost.backup is None and locked is None:
+            return replace(lost, backup=Unknown("which backup contains the key", str(problem)))
+    return replace(lost, backup=locked or lost.backup, still_unreadable=find_unreadable(lost.text))
+
+
+def _configurations_in(backup: SavedBackup, path: str) -> Iterator[str]:
+    """The file at `path` comes before any copies of it."""
+    files = sorted(backup.files or (), key=lambda file: file.listed.path != path)
+    return filter(_is_valid, encryption_configurations(files))
+
+
+def _without_key(values: Sequence[EncryptedValue], text: str) -> tuple[ValueGroup, ...]:
+    """Return the values for which the configuration `text` contains no key."""
+    decryption = _decryption(text)
+    keys = defaultdict[tuple[str, str, Outcome], list[bytes]](list)
+    for resource, item in values:
+        outcome = check_value(decryption, item.key, resource, item.value)
+        if outcome.is_failure and key_of(decryption, resource, item) is None:
+            keys[resource, label_of(item.value), outcome].append(item.key)
+    return tuple(
+        ValueGroup(resource=resource, label=label, outcome=outcome, etcd_keys=tuple(found))
+        for (resource, label, outcome), found in keys.items()
+    )
+
+
+def _count_shadowed(text: str, values: Sequence[EncryptedValue]) -> int:
+    decryption = _decryption(text)
+    return sum(encrypted_again(decryption, resource, item) is not None for resource, item in values)
+
+
+def _with_oldest_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
+    """Of two aescbc keys with the same name, let the key of the oldest value encrypt new values.
+
+    All hosts must choose the same key, including those whose file was not overwritten. Otherwise they keep writing shadowed values.
+    """
+    oldest = {resource: item for resource, item in sorted(values, key=lambda value: -value.item.mod_revision)}
+    for resource, item in oldest.items():
+        decryption = _decryption(text)
+        first = keys_of(decryption, resource)[0]
+        key = key_of(decryption, resource, item)
+        is_rival = key is not None and key != first and (key.provider, key.name) == (first.provider, first.name)
+        if key is not None and is_rival and has_same_names(decryption, resource):
+            text = with_key(text, resource, key, is_first=True)
+    return text
+
+
+def _decryption(text: str) -> Decryption:
+    return read_configuration(text, "") if text else Decryption({})
+
+
+def _is_valid(text: str) -> bool:
+    try:
+        read_configuration(text, "")
+    except errors.EncryptionConfigInvalid:
+        return False
+    return True

@@ -1,0 +1,117 @@
+"""The API server's encryption keys: whether a key for etcd's values is missing, and how to restore it from a backup."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from backstay.backups.assessment import findings as backup_findings
+from backstay.doctor import service
+from backstay.doctor.chain import Link, Role
+from backstay.doctor.facts import Facts, LostKeys
+from backstay.doctor.repairs.steps import EncryptAgain, Repair, RestoreFile, Step
+from backstay.doctor.rule import Advice, Decision, check, rule
+from backstay.doctor.saved_backup import SavedBackup
+from backstay.doctor.subjects.saved_files import fix_with_identity, with_identity
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, suggest
+from backstay.errors.unknown import Unknown
+from backstay.host.discovery import HostFiles
+from backstay.kube.encryption.readability import Outcome, ValueGroup
+from backstay.text.plural import counted
+
+KEY_MISSING = declare(
+    "encryption-key-missing",
+    Severity.ERROR,
+    "The API server's EncryptionConfiguration does not contain a key that etcd's data needs. The file was deleted or overwritten, "
+    "for example by an installer that generated a new key.",
+    "do not restart an API server that still works, because it may have the key in memory. Find the previous file on another "
+    "control-plane host or in your installer's inventory, and add its key to the current file. Keep the current key, because newer "
+    "objects need it",
+)
+
+
+@check("encryption", "whether the API server has the keys for etcd's encrypted values")
+def keys(facts: Facts) -> Iterator[Finding]:
+    """Report the values that the API server cannot decrypt with its current configuration."""
+    if isinstance(lost := facts.lost_keys, LostKeys):
+        yield KEY_MISSING.at(lost.path or "API server", _evidence(lost))
+
+
+def _evidence(lost: LostKeys) -> str:
+    if lost.shadowed:
+        return (
+            f"two aescbc keys have the same name, so the API server fails to decrypt {counted(lost.shadowed, 'object')}"
+        )
+    if not lost.unreadable:
+        return "the file is missing or empty"
+    first = lost.unreadable[0]
+    if not lost.path:
+        reason = "it is started without --encryption-provider-config"
+    elif lost.is_file_missing:
+        reason = "the file is missing or empty"
+    elif first.outcome is Outcome.KEY_WRONG:
+        reason = f"the {first.provider} key `{first.key_name}` was replaced by another key of the same name"
+    else:
+        reason = f"the file does not contain the {first.provider} key `{first.key_name}`"
+    return f"{_count(lost.unreadable)} cannot be decrypted, because {reason}"
+
+
+def _count(groups: Sequence[ValueGroup]) -> str:
+    noun = "Secret" if all(group.resource == "secrets" for group in groups) else "object"
+    return counted(sum(len(group.etcd_keys) for group in groups), noun)
+
+
+def _summary(facts: Facts) -> str:
+    lost = facts.lost_keys
+    assert isinstance(lost, LostKeys)
+    if lost.shadowed:
+        return "The API server uses the wrong encryption key for some objects"
+    summary = "An encryption key of the API server is missing or was overwritten"
+    if lost.backup is None:
+        return f"{summary}, and no configured repository has a backup with it"
+    if isinstance(lost.backup, Unknown):
+        return summary
+    if lost.backup.files is None:
+        return f"{summary}. The last readable backup is {lost.backup}"
+    exception = f", except for {_count(lost.still_unreadable)}" if lost.still_unreadable else ""
+    return f"{summary}. The backup {lost.backup} contains the key{exception}"
+
+
+@rule(
+    Link.API_SERVER,
+    KEY_MISSING.code,
+    KEY_MISSING,
+    role=lambda facts, proof: Role.CAUSE if facts.is_api_server_down else Role.RISK,
+    summary=_summary,
+    explains=(backup_findings.BACKUP_UNREADABLE, backup_findings.KEYS_CHANGED),
+)
+def key_missing(facts: Facts, proof: Finding) -> Advice:
+    """Add the saved key to the current keys. Restoring the saved file instead would make the newer objects unreadable."""
+    lost = facts.lost_keys
+    assert isinstance(lost, LostKeys) and facts.api_server is not None
+    file = HostFiles(facts.root).path(lost.path)
+    encrypt_again = [EncryptAgain(file, lost.etcd_prefix)] if lost.has_same_names else []
+    if lost.shadowed:
+        return Repair("make the objects readable that the API server decrypts with the wrong key", (*encrypt_again,))
+    if lost.backup is None:
+        return Decision(proof.remedy)
+    if isinstance(lost.backup, Unknown):
+        return lost.backup
+    if not lost.path:
+        return _restore_flag(lost.backup)
+    if lost.backup.files is None:
+        return fix_with_identity(KEY_MISSING.code)
+    what = "restore the saved keys" if lost.is_file_missing else "add the saved key, keeping the current keys,"
+    write = RestoreFile.of(what, file.resolve(), lost.text, 0o600)
+    steps: tuple[Step, ...] = (write, service.restart_api_server(facts.api_server), *encrypt_again)
+    return Repair(f"restore the encryption key from the backup {lost.backup}", steps)
+
+
+def _restore_flag(backup: SavedBackup) -> Decision:
+    """The flag may need a volume too, and the saved manifest may be that of an older release, so an operator merges them."""
+    task = (
+        "copy --encryption-provider-config and its volume from the saved manifest or unit of the API server to the current one, "
+        "and run doctor again. The next command writes the saved files to a new directory"
+    )
+    fetch = suggest(OWN, "sudo backstay restore {} --at {} --companions saved-files/", backup.repository, backup.id)
+    return Decision(task, with_identity(fetch) if backup.files is None else fetch)

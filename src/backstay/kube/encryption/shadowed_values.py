@@ -1,0 +1,44 @@
+"""Values that an API server fails to read although it has their key, because another aescbc key has the same name.
+
+The API server uses the first key that yields a valid padding, which the wrong key does for about one value in 256. That depends on
+the initialisation vector, so encrypting the value again with the same key makes it readable.
+"""
+
+from __future__ import annotations
+
+import os
+
+from backstay.formats.mvcc import KeyValue
+from backstay.kube.encryption.decryption import Decryption
+from backstay.kube.encryption.key_list import Key, keys_of
+from backstay.kube.encryption.providers import encrypt_cbc, open_cbc
+from backstay.kube.encryption.readability import Outcome, check_value
+
+AESCBC = "aescbc"
+
+
+def has_same_names(decryption: Decryption, resource: str) -> bool:
+    """Check whether two different aescbc keys of `resource` have the same name."""
+    keys = {key for key in keys_of(decryption, resource) if key.provider == AESCBC}
+    return len({key.name for key in keys}) < len(keys)
+
+
+def key_of(decryption: Decryption, resource: str, item: KeyValue) -> Key | None:
+    """Return the configured key that encrypted `item`, or None if the configuration does not contain it."""
+    return next((key for key in keys_of(decryption, resource) if key.has_written(item.key, item.value)), None)
+
+
+def encrypted_again(decryption: Decryption, resource: str, item: KeyValue) -> bytes | None:
+    """Return a readable replacement for a shadowed value, with the same content and key. Return None for any other value."""
+    if check_value(decryption, item.key, resource, item.value) is not Outcome.KEY_WRONG:
+        return None
+    key = key_of(decryption, resource, item)
+    if key is None or key.provider != AESCBC:
+        return None
+    label = f"k8s:enc:{AESCBC}:v1:{key.name}:".encode()
+    plain = open_cbc(key.secret, item.value.removeprefix(label))
+    assert plain is not None
+    while True:
+        value = label + encrypt_cbc(key.secret, plain, os.urandom(16))
+        if check_value(decryption, item.key, resource, value) is Outcome.READABLE:
+            return value
