@@ -20,6 +20,7 @@ from typing import NamedTuple
 from backstay.durable import LocalDisk, durable_file, make_directories
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors import BackstayError
+from backstay.host.accounts import ids_of
 from backstay.host.discovery import Installation
 from backstay.host.discovery.client_address import with_working_address
 from backstay.host.discovery.identity import with_own_addresses
@@ -83,6 +84,21 @@ def running_etcds(host: Host) -> list[ManualEtcd]:
     found = list(_read_processes(host))
     etcds = with_own_addresses([one.etcd for one in found])
     return [one._replace(etcd=with_working_address(etcd, host.root)) for one, etcd in zip(found, etcds, strict=True)]
+
+
+def trusted_etcds(host: Host) -> list[ManualEtcd]:
+    """Return the `running_etcds`, but another user's only if that user owns its directory: a process can name any directory."""
+
+    def is_trusted(found: ManualEtcd) -> bool:
+        if not found.start.user:
+            return True
+        ids = ids_of(Path("/"), found.start.user, "")
+        try:
+            return os.geteuid() == 0 and ids is not None and found.data_directory.stat().st_uid == ids[0]
+        except OSError:
+            return False
+
+    return list(filter(is_trusted, running_etcds(host)))
 
 
 def hidden_etcds(host: Host) -> list[Process]:

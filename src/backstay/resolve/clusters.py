@@ -213,9 +213,12 @@ def _use_default_endpoint(
 
 def _use_running_process(connection: ConnectionSettings, discovery: Discovery, root: Path) -> Reached | None:
     """Use the etcd that was started manually, as `doctor` and `recover` do. Raises `INSTALLATION_UNCLEAR` if there are several."""
-    from backstay.resolve.manual_etcd import running_unmanaged  # slow to import
+    from backstay.host import LocalHost  # slow to import
+    from backstay.host.manual import trusted_etcds
 
-    running = running_unmanaged(root) if discovery.server is None and not discovery.findings else []
+    if discovery.server is not None or discovery.findings:
+        return None
+    running = [found.etcd for found in trusted_etcds(LocalHost(root))]
     if not running:
         return None
     if len(running) > 1:

@@ -15,14 +15,13 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, share_an_endpoint
 from backstay.host import Host, LocalHost, Process
-from backstay.host.accounts import ids_of
 from backstay.host.control_plane import is_locked
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
 from backstay.host.discovery.docker import first_process_of
 from backstay.host.discovery.systemd import SETTINGS_FILES
 from backstay.host.discovery.urls import EVERYWHERE, host_of, port_of, urls_of
 from backstay.host.last_backed_up import LastBackedUp, forget_backed_up, last_backed_up, save_backed_up
-from backstay.host.manual import ManualEtcd, ManualHost, hidden_etcds, running_etcds, save_start, saved_etcds
+from backstay.host.manual import ManualEtcd, ManualHost, hidden_etcds, save_start, saved_etcds, trusted_etcds
 from backstay.https.loopback import is_loopback
 from backstay.resolve.host_root import host_root
 from backstay.resolve.repositories import Access
@@ -42,7 +41,7 @@ def remember_start(options: ConnectionOptions, environment: Mapping[str, str], c
     state = machine.state_directory(environment)
     host = LocalHost(host_root(environment))
     urls = [str(endpoint) for endpoint in options.endpoints]
-    running = [found for found in _running(host) if _listens_at(found.etcd, urls, host)]
+    running = [found for found in trusted_etcds(host) if _listens_at(found.etcd, urls, host)]
     hidden = [process for process in hidden_etcds(host) if _may_listen_at(process, urls, host)]
     last = last_backed_up(state, configuration, urls)
     if not (running or hidden or last):
@@ -206,11 +205,6 @@ def _host_of(
     return ManualHost(found.host.root, etcd, found.state, neighbours, former)
 
 
-def running_unmanaged(root: Path) -> list[Installation]:
-    """Return the running etcds of this host, for a caller whose search has found no unit, manifest or container."""
-    return [found.etcd for found in _running(LocalHost(root))]
-
-
 def refuse_member_of_several(host: Host, source: str) -> None:
     """Raise `LAYOUT_UNSUPPORTED` if the only etcd of this host was started manually and has other members.
 
@@ -218,7 +212,7 @@ def refuse_member_of_several(host: Host, source: str) -> None:
     """
     if isinstance(host, ManualHost):
         return
-    members = [found.etcd for found in _running(host) if found.etcd.member_count > 1]
+    members = [found.etcd for found in trusted_etcds(host) if found.etcd.member_count > 1]
     if not members or _has_installation(discover(host.root), host):
         return
     etcd = members[0]
@@ -274,7 +268,7 @@ def configured_clusters(access: Access, name: str = "") -> list[Cluster]:
 def _known(host: Host, state: Path) -> list[ManualEtcd]:
     """Those that run, then those that a backstay.toml has backed up, then those that were only seen."""
     saved = sorted(saved_etcds(state), key=lambda one: not one.configurations)
-    return [*(_with_configurations(one, saved) for one in _running(host)), *saved]
+    return [*(_with_configurations(one, saved) for one in trusted_etcds(host)), *saved]
 
 
 def _with_configurations(running: ManualEtcd, saved: Iterable[ManualEtcd], new: str = "") -> ManualEtcd:
@@ -293,21 +287,6 @@ def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEt
         next_step=f"if you mean it, add {fragment('--data-dir {}', other.data_directory)}. Otherwise start yours as usual, even "
         "with an empty directory, and run the same command again",
     )
-
-
-def _running(host: Host) -> list[ManualEtcd]:
-    """Any user can start a process that names any directory. So another user's counts only with that user's own directory."""
-
-    def is_trusted(found: ManualEtcd) -> bool:
-        if not found.start.user:
-            return True
-        ids = ids_of(Path("/"), found.start.user, "")
-        try:
-            return os.geteuid() == 0 and ids is not None and found.data_directory.stat().st_uid == ids[0]
-        except OSError:
-            return False
-
-    return list(filter(is_trusted, running_etcds(host)))
 
 
 def _installed(discovery: EtcdHost, host: Host) -> set[Path | None]:

@@ -98,7 +98,9 @@ def test_a_pod_is_verified_against_its_advertised_name(
 
 def run_manually(monkeypatch: pytest.MonkeyPatch, *command_lines: str) -> None:
     starts = [ManualStart(("etcd", *line.split()), {}, "/srv") for line in command_lines]
-    monkeypatch.setattr(manual_etcd, "running_etcds", lambda host: [ManualEtcd(one.describe(7), one) for one in starts])
+    monkeypatch.setattr(
+        "backstay.host.manual.running_etcds", lambda host: [ManualEtcd(one.describe(7), one) for one in starts]
+    )
     monkeypatch.setattr("backstay.runtime.machine.default_endpoint", lambda: "127.0.0.1:2379")
 
 

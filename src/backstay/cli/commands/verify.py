@@ -146,7 +146,7 @@ def verify_backups(
     A data directory is verified as with `backstay snapshot verify`. For a quick check without a key, use `backstay check`.
     """
     wanted = Level.REBUILT if level == DRILLED else Level[level.upper()]
-    if os.path.isfile(call.location) or is_folder(call.location) or _is_data_directory(call.location):
+    if _is_local_source(call.location):
         return _verify_files(call, level, at, cluster, subset)
     spill = call.access.scratch()
     drill = None
@@ -223,9 +223,12 @@ def _unread_text(entry: RepositoryEntry) -> str:
     return f"{entry.name} was not read. To verify it, run `{suggest(OWN, 'backstay verify {}', entry.name)}`."
 
 
-def _is_data_directory(location: str) -> bool:
+def _is_local_source(location: str) -> bool:
+    """Check whether `location` is a snapshot file, a folder of them or a data directory, rather than a repository."""
     from backstay.snapshot.opened.data_directory import is_data_directory
 
+    if os.path.isfile(location) or is_folder(location):
+        return True
     return os.path.isdir(location) and os.access(location, os.R_OK) and is_data_directory(Path(location))
 
 

@@ -131,7 +131,6 @@ def _unused_peer_port(facts: Facts, host: Host) -> int | None:
 
 def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
     """Add what the files of the installation show."""
-    etcd = facts.installation
     recovery = ""
     pki = None
     with contextlib.suppress(BackstayError, OSError):
@@ -162,6 +161,11 @@ def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
         expired_kubelet_certificate=expired_certificate(HostFiles(host.root), facts.now) if has_static_pods else None,
     )
     facts = replace(facts, outdated_pods=_outdated_pods(facts, host) if has_static_pods else ())
+    return _with_etcd_files(facts, host)
+
+
+def _with_etcd_files(facts: Facts, host: Host) -> Facts:
+    etcd = facts.installation
     if etcd is None or etcd.data_dir is None:
         return facts
     changed_file = _last_changed_file(etcd, etcd.data_dir)

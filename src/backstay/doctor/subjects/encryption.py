@@ -108,7 +108,7 @@ def key_missing(facts: Facts, proof: Finding) -> Advice:
 
 
 def _restore_flag(backup: SavedBackup) -> Decision:
-    """The flag may need a volume too, and the saved manifest may be that of an older release, so an operator merges them."""
+    """The flag may need a volume too, and the saved manifest may belong to an older release, so an operator merges them."""
     task = (
         "copy --encryption-provider-config and its volume from the saved manifest or unit of the API server to the current one, "
         "and run doctor again. The next command writes the saved files to a new directory"

@@ -144,7 +144,7 @@ def _name(identity: Identity) -> tuple[str, str, str, str]:
 def _time(obj: KubernetesObject, wrote: tuple[Author, ...], event: str) -> str:
     json = obj.json
     if obj.identity.resource == "events":
-        return last_observed(json) or text(json, "metadata", "creationTimestamp")
+        return last_observed(json or {}) or text(json, "metadata", "creationTimestamp")
     if event == "created":
         return text(json, "metadata", "creationTimestamp")
     times = [

@@ -127,7 +127,7 @@ def open_directory(
 
 def _without_wal(path: Path, database: Path, wal_directory: Path) -> errors.BackstayError:
     return errors.DIRECTORY_INCONSISTENT.error(
-        f"`{path}` has a database, but no write-ahead log (WAL)",
+        f"`{path}` has a database, but not its write-ahead log (WAL)",
         where=str(path),
         why=f"`{wal_directory}` contains no WAL files, and the database alone may be missing the newest writes",
         next_step=advice(
