@@ -37,7 +37,7 @@ class Machine:
         self.visible: list[ManualEtcd] = []
         self.hidden: list[Process] = []
         monkeypatch.setattr(machine, "state_directory", lambda _: root / "state")
-        monkeypatch.setattr(manual_etcd, "running_etcds", lambda _: self.visible)
+        monkeypatch.setattr("backstay.host.manual.running_etcds", lambda _: self.visible)
         monkeypatch.setattr(manual_etcd, "hidden_etcds", lambda _: self.hidden)
         monkeypatch.setattr(os, "geteuid", lambda: 0)
 
