@@ -151,6 +151,8 @@ CASES: dict[str, tuple[str, list[str], dict[str, Any]]] = {
 TIERS = [
     'tier = "development"',
     'tier = "staging"',
+    'tier = "staging"\nnotice_deletions = false',
+    'tier = "staging"\nnotice_deletions = false\nkeep_changes = "7d"',
     'tier = "critical"',
     'tier = "own"\n[tiers.own]\nlike = "production"\nevery = "12h"',
     'tier = "own"\n[tiers.own]\nlike = "staging"\nevery = "45m"',
@@ -350,3 +352,14 @@ def test_the_chart_fails_rather_than_leak_a_webhook_url_or_silently_end_the_aler
     assert done.returncode
     assert "kubectl create secret generic backstay-payments-alerts -n default --from-literal=alert-1=..." in done.stderr
     assert "anary" not in done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(
+    ("settings", "schedule"),
+    [("", "*/2"), ('notice_deletions = false\nkeep_changes = "7d"', "*/2"), ("notice_deletions = false", "*/5")],
+)
+def test_by_default_two_pods_start_before_kubernetes_compacts_a_change(
+    settings: str, schedule: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    found = deployed(tmp_path, KUBEADM.replace('"production"', f'"development"\n{settings}'), [], capsys)
+    assert found["CronJob/backstay-payments"]["spec"]["schedule"] == f"{schedule} * * * *"

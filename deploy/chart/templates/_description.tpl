@@ -94,10 +94,12 @@ kubectl create secret generic {{ (include "backstay.description" . | fromJson).n
 {{- /* Where the copies go: directories of the node, or storages that need credentials. */ -}}
 {{- $places := list -}}
 {{- $authorities := list -}}
+{{- $hasRepository := false -}}
 {{- $needsSecret := and (not (empty $cluster.user)) (empty .Values.secrets.password) -}}
 {{- range $cluster.repositories -}}
   {{- $repository := get ($configuration.repositories | default dict) . -}}
   {{- if not $repository }}{{ fail (printf "`configuration` has no repository %q, which the cluster %q names" . $chosen) }}{{ end -}}
+  {{- $hasRepository = or $hasRepository (ne (toString $repository.form) "plain") -}}
   {{- $location := $repository.location -}}
   {{- if not (regexMatch "^[A-Za-z][A-Za-z0-9+.-]*://" $location) -}}
     {{- $places = append $places (clean $location) -}}
@@ -114,6 +116,9 @@ kubectl create secret generic {{ (include "backstay.description" . | fromJson).n
 
 {{- $isService := regexMatch "\\.[a-z0-9-]+\\.svc(\\.[a-z0-9.-]*local\\.?)?(:|/| |$)" (join " " $cluster.endpoints) -}}
 {{- $timing := include "backstay.timing" (dict "configuration" $configuration "tier" $cluster.tier "known" (.Files.Get "files/known.yaml" | fromYaml)) | fromJson -}}
+{{- /* Two runs must start within the five minutes for which Kubernetes keeps etcd's history, because the first may fail. */ -}}
+{{- $keepsChanges := and $cluster.keep_changes $hasRepository (not $timing.hasArchive) -}}
+{{- if or $keepsChanges (ne (toString $cluster.notice_deletions) "false") }}{{ $_ := set $timing "minutes" (min $timing.minutes 2) }}{{ end -}}
 {{- merge $timing (dict
   "cluster" $chosen
   "name" (printf "backstay-%s" $name)

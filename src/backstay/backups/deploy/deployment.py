@@ -68,7 +68,7 @@ class Deployment:
 
     @property
     def timer_minutes(self) -> int:
-        """How many minutes apart systemd starts the runs. A CronJob keeps `minutes`, because each pod is a load on the cluster.
+        """The number of minutes between two starts of the systemd timer or the CronJob.
 
         After a change, two runs must begin within the five minutes for which etcd keeps its history: the first one may fail.
         """

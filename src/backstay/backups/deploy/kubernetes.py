@@ -80,8 +80,8 @@ def _pod(
 
 
 def _agent(deployment: Deployment, options: PodOptions) -> KubernetesObject:
-    schedule = options.schedule or cron_text(deployment.minutes)
-    starts_within = max(60 * deployment.minutes, _LEAST_DEADLINE_SECONDS)
+    schedule = options.schedule or cron_text(deployment.timer_minutes)
+    starts_within = max(60 * deployment.timer_minutes, _LEAST_DEADLINE_SECONDS)
     pod = _pod(deployment, options, command_of(deployment, options), drills=deployment.maintains)
     return _cronjob(deployment, options, "agent", pod, schedule, starts_within, deployment.longest)
 

@@ -316,7 +316,7 @@ def _tell_changes_at_risk(options: PodOptions, deployment: Deployment, reporting
         reporting.warn(deployment.unkept_changes)
     if not deployment.keeps_changes:
         return
-    pause = longest_pause(options.schedule or cron_text(deployment.minutes))
+    pause = longest_pause(options.schedule or cron_text(deployment.timer_minutes))
     at_risk = f"up to {span_text(deployment.rpo)} of changes are at risk in spite of `keep_changes`"
     if pause >= _HISTORY_OF_KUBERNETES:
         reporting.warn(

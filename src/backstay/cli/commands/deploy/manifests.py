@@ -35,7 +35,7 @@ def manifests_heading(deployment: Deployment, options: PodOptions, alert_keys: M
     where = fragment("-n {}", options.namespace)
     lines = [
         f"Written by `backstay deploy cronjob`: {deployment.cluster}, checked "
-        + (f"at `{options.schedule}`." if options.schedule else f"every {_minutes(deployment.minutes)}.")
+        + (f"at `{options.schedule}`." if options.schedule else f"every {_minutes(deployment.timer_minutes)}.")
     ]
     if deployment.schedule:
         lines.append(f"Backups start {deployment.schedule}, as the tier in the ConfigMap says.")
