@@ -172,6 +172,7 @@ def test_a_backup_is_served_by_three_members(
     up = cluster("up", "--from", tmp_path / "backup.db", "--etcd", newest_peer.etcd)
     assert up["is_proven"] and up["revision"] > 1_000_000_000  # they look like Kubernetes, so the revision was raised
     whole = load_cluster(directory)
+    assert whole.is_tls, "without client certificates, every local user could read the backup"
     for member in whole.members:
         with Client(whole.options(member)) as client:
             assert len(held(client)) == 20

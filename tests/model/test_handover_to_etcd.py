@@ -48,7 +48,19 @@ def test_the_files_of_version_0_5_are_mended(seed: int, newest_peer: Peer, tmp_p
         place = handover.new_path()
         try:
             up = handover.backstay(
-                "cluster", "up", "--directory", place, "--members", 2, "--from", start, "--yes", "-q", "-o", "json"
+                "cluster",
+                "up",
+                "--directory",
+                place,
+                "--members",
+                2,
+                "--from",
+                start,
+                "--tls=false",
+                "--yes",
+                "-q",
+                "-o",
+                "json",
             )
             addresses = [
                 member["client_url"].removeprefix("http://") for member in json.loads(up)["cluster"]["members"]

@@ -122,7 +122,9 @@ def _cluster(
 ) -> LocalCluster:
     assert options.program is not None
     ports = iter(_free_ports(2 * count, chance))
-    scheme = "https" if options.tls else "http"
+    # A backup contains every Secret, and without client certificates every local user could read them.
+    is_tls = origin is Origin.FILE if options.tls is None else options.tls
+    scheme = "https" if is_tls else "http"
     members: list[LocalMember] = []
     for number in range(1, count + 1):
         own = f"{name}-{number}" if f"{name}-{number}" != first_name else f"{name}-{number}-new"
@@ -133,7 +135,7 @@ def _cluster(
         client, peer = (f"{scheme}://127.0.0.1:{next(ports)}" for _ in range(2))
         members.append(LocalMember(number, own, data_dir, client, peer))
     token = f"{name}-{chance.getrandbits(64):016x}"
-    return LocalCluster(directory, name, token, options.program, bool(options.tls), origin, source, tuple(members))
+    return LocalCluster(directory, name, token, options.program, is_tls, origin, source, tuple(members))
 
 
 def _founding(cluster: LocalCluster, options: UpOptions) -> UpPlan:

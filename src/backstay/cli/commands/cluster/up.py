@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from backstay.cli.commands.cluster.members import cluster_directory, directory_options
 from backstay.cli.context import Call, own_command
@@ -49,7 +50,11 @@ from backstay.snapshot.opened.downloads import shown
     help="A snapshot to restore, or a stopped member's data directory. "
     "If you give a directory, the first member changes it in place.",
 )
-@switch_option("--tls", help="Use TLS, and demand certificates from peers and clients.")
+@switch_option(
+    "--tls",
+    help="Use TLS, and require certificates from peers and clients. This is the default for a snapshot in --from; "
+    "--tls=false turns it off.",
+)
 @click.option(
     "--etcd",
     type=click.Path(path_type=Path, readable=False),
@@ -87,7 +92,10 @@ def command(
         if etcd is not None or not file_status.exists(cluster_dir / "cluster.json")
         else None
     )
-    options = UpOptions(cluster_dir, program, name, members, source, True if tls else None, user, password, unpacking)
+    is_tls_given = click.get_current_context().get_parameter_source("tls") is not ParameterSource.DEFAULT
+    options = UpOptions(
+        cluster_dir, program, name, members, source, tls if is_tls_given else None, user, password, unpacking
+    )
     progress = call.reporting.watch()
     try:
         plan = plan_up(options, random.SystemRandom(), progress)
