@@ -14,6 +14,7 @@ import threading
 import zipfile
 from compression import zstd
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +32,7 @@ from tests.support.backups.retention_options import ALLOWED, HURRIED
 from tests.support.backups.sample_repository import CANARY, Cluster
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.harness import peers
+from tests.support.harness.time_zone import local_zone
 
 
 class Folder:
@@ -315,3 +317,15 @@ def test_a_pipe_is_refused_and_not_waited_for(cli: RepositoryCli, tmp_path: Path
     os.mkfifo(pipe)
     assert cli.run("import", pipe, cli.place, "-o", "json", "--quiet") == 3, cli.out + cli.err
     assert "not a regular file" in cli.out
+
+
+def test_names_in_local_time_are_not_read_as_utc(cli: RepositoryCli, folder: Folder) -> None:
+    path = folder.add("etcd-backup-20241201-020000.db")
+    written = datetime(2024, 12, 1, 7, 0, 5, tzinfo=UTC).timestamp()
+    os.utime(path, (written, written))
+    with local_zone("America/New_York"):
+        assert cli.run("import", folder.directory, cli.place) == 2
+        assert "--zone" in cli.err
+        assert not cli.json("list", cli.place)
+        assert cli.run("import", folder.directory, cli.place, "--zone", "America/New_York") == 0
+    assert [point["time"] for point in cli.json("list", cli.place)] == ["2024-12-01T07:00:00Z"]

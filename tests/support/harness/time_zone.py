@@ -8,6 +8,7 @@ import re
 import subprocess
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
 import pytest
@@ -30,12 +31,19 @@ def time_zone(request: pytest.FixtureRequest) -> Iterator[None]:
     def start_in_zone(*arguments: Any, env: Mapping[str, str] | None = None, **options: Any) -> None:
         start(*arguments, env=None if env is None else {"TZ": os.environ.get("TZ", ZONE), **env}, **options)
 
+    with local_zone(ZONE), pytest.MonkeyPatch.context() as patch:
+        patch.setattr(subprocess.Popen, "__init__", start_in_zone)
+        yield
+
+
+@contextmanager
+def local_zone(name: str) -> Iterator[None]:
+    """Give this process a time zone other than UTC."""
     try:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setenv("TZ", ZONE)
-            patch.setattr(subprocess.Popen, "__init__", start_in_zone)
+            patch.setenv("TZ", name)
             time.tzset()
-            assert time.localtime().tm_gmtoff, f"the time zone {ZONE} is unknown: install tzdata"
+            assert time.localtime().tm_gmtoff, f"the time zone {name} is unknown: install tzdata"
             yield
     finally:
         time.tzset()

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from enum import Enum
@@ -26,7 +26,7 @@ from backstay.backups.create.create import examine
 from backstay.backups.folder.clusters import Cluster, ClusterSorter
 from backstay.backups.folder.scan import UNAVAILABLE, BucketFolder, Candidate, FileRole, find_candidates
 from backstay.backups.folder.survey import DAMAGE, NO_ACCESS
-from backstay.backups.folder.timestamps import DateOrder, TimeSource, UnclearDate, dated_path
+from backstay.backups.folder.timestamps import DateOrder, TimeSource, UnclearDate, dated_locally, dated_path
 from backstay.backups.plain.destination import assessment_beside
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.known_values import known
@@ -102,7 +102,7 @@ class ImportOptions:
 
     cluster: str
     sources: tuple[Path | BucketFolder, ...]
-    zone: tzinfo = UTC
+    zone: tzinfo | None = None
     order: DateOrder | None = None
 
 
@@ -141,8 +141,10 @@ def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> Imp
     there = {manifest.time: _MARKED for manifest in catalogue.expired if manifest.cluster == options.cluster}
     there |= {point.time: "" for point in catalogue.points if point.cluster == options.cluster}
     found = find_candidates(options.sources)
+    if options.zone is None:
+        _require_utc_names(found, options.order)
     looked_at = (
-        _looked_at(candidate, options.zone, options.order, now)
+        _looked_at(candidate, options.zone or UTC, options.order, now)
         for candidate in found
         if candidate.kind not in _LEFT_ALONE
     )
@@ -159,6 +161,25 @@ def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> Imp
         fate = Fate.PRESENT if time in there else Fate.NEW
         files.append(replace(file, time=time, fate=fate, why=there.get(time, "")))
     return ImportReport(tuple(files), tuple(candidate for candidate in found if candidate.kind in _LEFT_ALONE))
+
+
+def _require_utc_names(candidates: Iterable[Candidate], order: DateOrder | None) -> None:
+    """Raise `USAGE` if a file is evidently named in local time. Earlier imports may have read it as UTC, so the user decides."""
+    for candidate in candidates:
+        if candidate.kind is not FileRole.BACKUP:
+            continue
+        path = candidate.path.absolute()
+        changed = datetime.fromtimestamp(candidate.changed, UTC).replace(microsecond=0)
+        with contextlib.suppress(UnclearDate):  # the plan reports that file
+            local = dated_locally(path, changed, order=order)
+            if local is not None and local != dated_path(path, changed, order=order):
+                raise errors.USAGE.error(
+                    "the file names contain local times, so their time zone is needed",
+                    where=shown(candidate.path),
+                    why="the modification time of this file matches its name in this host's time zone, not in UTC",
+                    next_step="add --zone with the zone of the host that wrote the files, such as --zone Europe/Berlin. To "
+                    "continue an earlier import that ran without --zone, add --zone UTC",
+                )
 
 
 def _looked_at(candidate: Candidate, zone: tzinfo, order: DateOrder | None, now: datetime) -> ImportFile:

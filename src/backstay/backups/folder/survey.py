@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from enum import Enum
 from pathlib import Path
 
 from backstay import errors
 from backstay.backups.folder.clusters import Cluster, ClusterSorter
 from backstay.backups.folder.scan import Candidate, FileRole, find_candidates, series_of
-from backstay.backups.folder.timestamps import CLOCK_SKEW, TimeSource, UnclearDate, dated_path
+from backstay.backups.folder.timestamps import CLOCK_SKEW, TimeSource, UnclearDate, dated_locally, dated_path
 from backstay.backups.plain.destination import assessment_beside, flaw_beside, is_extra_file
 from backstay.crypto.age_gpg_decryption import lacks_key
 from backstay.errors.findings import Finding, Severity
@@ -35,7 +35,6 @@ NO_ACCESS = (
 
 _NEWEST_OF_SERIES = 2
 _SMALL_FOLDER_BYTES = 256 << 20
-_LONGEST_SAVE = timedelta(minutes=15)
 
 
 class Outcome(Enum):
@@ -182,9 +181,9 @@ def _listed(candidate: Candidate, now: datetime) -> SnapshotFile:
     file = SnapshotFile(candidate.path, candidate.size, changed, TimeSource.FILE, changed, outcome, candidate.why)
     file = replace(file, is_stale=assessment_beside(candidate.path).is_stale, is_extra=is_extra_file(candidate.path))
     try:
-        time, source = dated_path(candidate.path.absolute(), changed, changed.astimezone().tzinfo or UTC)
-        if not timedelta(0) <= changed - time <= _LONGEST_SAVE:
-            time, source = dated_path(candidate.path.absolute(), changed)
+        time, source = dated_locally(candidate.path.absolute(), changed) or dated_path(
+            candidate.path.absolute(), changed
+        )
     except UnclearDate:
         return file
     return file if time > now + CLOCK_SKEW else replace(file, time=time, time_source=source)

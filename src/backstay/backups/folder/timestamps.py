@@ -101,6 +101,7 @@ _SIGNS = dict(zip(map(ord, "\u5e74\u6708\u65e5\u6642\u65f6\u5206"), "-- :::", st
 _DASHES = dict.fromkeys(map(ord, "\u2010\u2011\u2012\u2013\u2014\u2212"), "-")
 _OLDEST = 2013
 """The year of the first etcd."""
+_LONGEST_SAVE = timedelta(minutes=15)
 _MOST_FOLDERS = 3
 """Enough for one folder each for year, month and day."""
 
@@ -126,6 +127,12 @@ def dated_path(path: PurePath, changed: datetime, zone: tzinfo = UTC, *, order: 
         ):
             return DatedName(found.time, TimeSource.FOLDER)
     return own or DatedName(changed.astimezone(UTC), TimeSource.FILE)
+
+
+def dated_locally(path: PurePath, changed: datetime, *, order: DateOrder | None = None) -> DatedName | None:
+    """Return the time in a name as this host's local time, if the modification time `changed` confirms it. Raises `UnclearDate`."""
+    dated_name = dated_path(path, changed, changed.astimezone().tzinfo or UTC, order=order)
+    return dated_name if timedelta(0) <= changed - dated_name.time <= _LONGEST_SAVE else None
 
 
 def _read(text: str, changed: datetime, zone: tzinfo, order: DateOrder | None) -> DatedName | None:

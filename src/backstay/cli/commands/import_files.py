@@ -60,10 +60,10 @@ _MOST_NAMED = 5
 )
 @click.option(
     "--zone",
-    default="UTC",
-    show_default=True,
+    default="",
     metavar="ZONE",
-    help="The time zone of dates in file names; ignored for names that contain a time zone.",
+    help="The time zone of dates in file names; ignored for names that contain a time zone. Default: UTC, but the option is "
+    "required if modification times show that the names are in local time.",
 )
 @click.option(
     "--date-order",
@@ -107,7 +107,7 @@ def command(
     options = ImportOptions(
         require_cluster(USUAL_CLUSTER if cluster is None else cluster),
         (),
-        zone_of(zone),
+        zone_of(zone) if zone else None,
         DateOrder(date_order) if date_order else None,
     )
     try:
