@@ -239,7 +239,11 @@ def test_two_clusters_with_one_name_are_reported_if_an_identity_is_given(
     assert "cluster-name-shared" in {each["code"] for each in maintained["near"]["findings"]}
     (found,) = json.loads(host.say("status", "near", "-i", host.key, "-o", "json", status=3))
     assert [each["code"] for each in found["findings"] if each["severity"] != "note"] == ["cluster-name-shared"]
-    for words in (("list",), ("check",), ("verify",), ("restore", "--to", host.root / "restored.db")):
+    restore = ("restore", "--to", host.root / "restored.db")
+    host.say(*restore, "near", "-i", host.key, status=2)
+    assert not (host.root / "restored.db").exists(), "the newest backup may be of either cluster"
+    first = json.loads(host.say("list", "near", "-o", "json"))[0]["id"]
+    for words in (("list",), ("check",), ("verify",), (*restore, "--at", first)):
         host.say(*words, "near", "-i", host.key)
         assert "two clusters store their backups under the same name, eu: " in host.err, words
 

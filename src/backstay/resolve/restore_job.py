@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -18,17 +18,20 @@ from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import DAMAGE, readable_facts, without_lost_history
 from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.name_conflicts import name_conflicts
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import LATEST
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_deletions, warn_of_shared_names
 from backstay.resolve.chosen_state import ChosenState, choose_state
+from backstay.resolve.point_in_time import names_backup
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import Clock
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore.plan import DEFAULT_BUMP, bump_after
 from backstay.telemetry import Progress, Reporter
+from backstay.text.escapes import escaped
 
 if TYPE_CHECKING:
     from backstay.resolve.copy_choice import CopyChoice
@@ -53,11 +56,26 @@ def state_to_restore(
         repository, at, cluster, access, reporter, copies=copies, accepts_older=False, accepts_damage=True
     )
     state = chosen.state
-    warn_of_shared_names(repository, chosen.points, reporter)
+    if names_backup(at.partition("@")[0]):
+        warn_of_shared_names(repository, chosen.points, reporter)
+    else:
+        _require_one_cluster(repository, [point for point in chosen.points if point.cluster == state.point.cluster])
     if at not in ("", LATEST):
         warn_of_deletions(repository, state, access, reporter)
     shown = state._replace(point=without_lost_history(repository, state.point))
     return StateToRestore(chosen, shown, open_chosen(repository, state), state.point if at else chosen.points[-1])
+
+
+def _require_one_cluster(repository: Repository, points: Sequence[Manifest]) -> None:
+    """Raise `SourceUnclear` if two clusters share a name, because the newest state or a time could select either of them."""
+    for name, clusters in name_conflicts(repository, points).items():
+        raise errors.SourceUnclear(
+            escaped(f"two clusters store their backups under the same name, {name}: {clusters}"),
+            where=repository.store.location,
+            next_step=advice(
+                "find a backup of the right cluster with `backstay list REPO` and `backstay show REPO --at ID`, and add --at ID"
+            ),
+        )
 
 
 def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDirOptions:
