@@ -34,27 +34,8 @@ discovery: {bootstrapToken: {apiServerEndpoint: "10.0.0.1:6443", token: "TOKEN",
 nodeRegistration: {imagePullPolicy: Never, ignorePreflightErrors: [NumCPU, SystemVerification]}
 timeouts: {kubeletHealthCheck: 10m, kubernetesAPICall: 5m}
 """
-PERSON = """\
-import os, pty, re, select, sys
-pid, terminal = pty.fork()
-if not pid:
-    os.execvp("sh", ["sh", "-c", "stty cols 80 rows 24; " + sys.argv[1]])
-seen = b""
-try:
-    while select.select([terminal], [], [], 180)[0] and (piece := os.read(terminal, 4096)):
-        seen += piece
-        question = seen.rpartition(b"\\n")[2] if seen.endswith(b": ") else b""
-        if b"which one" in question:
-            os.write(terminal, re.search(rb"(\\d)\\. the ", seen)[1] + b"\\n")
-        elif b"[y/N]" in question or b"type the name" in question:
-            os.write(terminal, b"y\\n" if b"[y/N]" in question else b"cp1\\n")
-except OSError:
-    pass
-os.close(terminal)
-print(seen.decode(errors="replace").replace("\\r", ""))
-sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
-"""
-"""Runs a command on a terminal, chooses the backup, and agrees."""
+ENDPOINT = "10.0.0.100"
+ISSUER = "https://tokens.example"
 
 
 def outgrow_the_first_log_file(host: Host) -> None:
@@ -162,43 +143,99 @@ def test_a_deleted_data_directory_comes_back_after_a_reboot_and_the_loss_is_unkn
     assert host.diagnosis()["cause"] == "none"
 
 
-def test_after_a_new_installation_the_advice_of_doctor_lets_the_other_node_in_again(
+def customise_cluster(host: Host) -> None:
+    """Give the cluster a virtual IP as its controlPlaneEndpoint, and its own service account issuer."""
+    host.check(f"ip address add {ENDPOINT}/32 dev lo")
+    host.check(f"sed 's/Endpoint: 10.0.0.1:/Endpoint: {ENDPOINT}:/' kubeadm.yaml >custom.yaml")
+    host.check("rm /etc/kubernetes/pki/apiserver.{crt,key}; kubeadm init phase certs apiserver --config custom.yaml")
+    to_endpoint = f"sed 's/10.0.0.1:6443/{ENDPOINT}:6443/'"
+    for name in ("cluster-info -n kube-public", "kubeadm-config -n kube-system"):
+        host.check(f"kubectl get configmap {name} -o yaml | {to_endpoint} | kubectl replace --validate=false -f -")
+    host.check(f"{to_endpoint} -i /etc/kubernetes/admin.conf")
+    manifest = f"{MANIFESTS}/kube-apiserver.yaml"
+    host.check(f"sed 's#issuer=.*#issuer={ISSUER}#' {manifest} >/run/edited; cat /run/edited >{manifest}")
+    host.until(f"pgrep -f '^kube-apiserver .*issuer={ISSUER}'")
+    host.until_ready()
+
+
+def set_up_backups(host: Host) -> None:
+    """Follow the README, and move the identity and the recovery kit to the working directory."""
+    host.check("mkdir -p /etc/backstay; sudo backstay config init --to /mnt/backups /etc/backstay/backstay.toml")
+    host.check("sudo backstay deploy systemd --start; mv /etc/backstay/operator.key /etc/backstay/recovery-*.txt .")
+
+
+def until_heartbeat(host: Host, node: str, kubeconfig: str) -> None:
+    """Wait until the kubelet of `node` has renewed its Lease, because a restored Node is Ready without any kubelet."""
+    renewed = f"kubectl --kubeconfig {kubeconfig} get lease {node} -n kube-node-lease -o 'jsonpath={{.spec.renewTime}}'"
+    host.until(f'test "$({renewed})" \\> {host.check("date -u +%FT%T").strip()}')
+    host.check(f"kubectl --kubeconfig {kubeconfig} wait --for=condition=Ready node/{node}")
+
+
+def test_after_a_plain_kubeadm_init_recover_restores_access_for_nodes_users_and_tokens(
     boot: Boot, scenario: Scenario
 ) -> None:
     host, worker = boot("control-plane", workers=1)
     host.until_ready()
+    customise_cluster(host)
     worker.until("ctr version")
-    worker.guest.write("join.yaml", JOIN_AS_WORKER.replace("TOKEN", host.check("kubeadm token create").strip()))
+    join = JOIN_AS_WORKER.replace("TOKEN", host.check("kubeadm token create").strip()).replace("10.0.0.1", ENDPOINT)
+    worker.guest.write("join.yaml", join)
     worker.check("kubeadm join --config join.yaml")  # the last command on this node
     host.until("kubectl wait --for=condition=Ready node/cp2")
     created = host.create("shop")
-    host.check("mkdir -p /etc/backstay; sudo backstay config init --to /mnt/backups /etc/backstay/backstay.toml")
-    host.check("sudo backstay run --now --once; rm /etc/backstay/operator.key /etc/backstay/recovery-*.txt")
-    host.check("cp /etc/kubernetes/admin.conf old.conf")
-    host.guest.write("person.py", PERSON)
+    host.check("cp /etc/kubernetes/admin.conf old.conf; cp /etc/kubernetes/pki/ca.crt old-ca.crt")
+    host.check("kubectl create token default --duration 24h >token")
+    with_token = (
+        f'curl --silent --fail --cacert old-ca.crt -H "Authorization: Bearer $(cat token)" https://{ENDPOINT}:6443/api'
+    )
+    host.check(with_token)
+    set_up_backups(host)
 
     with scenario.outage(host):
-        host.check("kubeadm reset --force && kubeadm init --config kubeadm.yaml")
+        host.check("sed /controlPlaneEndpoint/d kubeadm.yaml >plain.yaml")
+        host.check("kubeadm reset --force && kubeadm init --config plain.yaml")
         host.until("kubectl wait --for=condition=Ready node/cp1")
+        host.run("systemctl start backstay-etcd")
+        host.until("sudo backstay list -o json | python3 -c 'import json, sys; assert len(json.load(sys.stdin)) > 1'")
         host.check("cp /etc/kubernetes/admin.conf new.conf")
-        new_keys = host.checksums("/etc/kubernetes/pki", "/etc/kubernetes/*.conf")
+        new_files = host.checksums("/etc/kubernetes/pki", "/etc/kubernetes/*.conf", MANIFESTS)
         assert host.run("kubectl --kubeconfig old.conf get nodes").status != 0
         scenario.begin_repair()
-        command = host.until_cause("cluster-emptied")["next_command"]
-        screen = host.check(f"python3 person.py '{command} --progress never'")
-    assert "the saved CA and tokens come back" in screen
+        report = host.type(FRIDAY, "sudo backstay recover --yes --identity operator.key")
+    assert "the saved CAs, service account key and flags are restored" in " ".join(report.out.split())
     assert created in scenario.after
 
-    heartbeat = "kubectl --kubeconfig old.conf get lease cp2 -n kube-node-lease -o 'jsonpath={.spec.renewTime}'"
-    host.until(f'test "$({heartbeat})" \\> {host.check("date -u +%FT%T").strip()}')
-    host.check("kubectl --kubeconfig old.conf wait --for=condition=Ready node/cp2")
-    assert host.diagnosis()["cause"] != "pki-not-restored"
+    host.check(with_token)
+    until_heartbeat(host, "cp2", "old.conf")
+    until_heartbeat(host, "cp1", "old.conf")
 
     host.check("sudo backstay recover --rollback --yes")
-    assert host.checksums("/etc/kubernetes/pki", "/etc/kubernetes/*.conf") == new_keys
+    assert host.checksums("/etc/kubernetes/pki", "/etc/kubernetes/*.conf", MANIFESTS) == new_files
     assert host.until("kubectl --kubeconfig new.conf get nodes -o name").split() == ["node/cp1"]
-    own_heartbeat = heartbeat.replace("old.conf", "new.conf").replace("cp2", "cp1")
-    host.until(f'test "$({own_heartbeat})" \\> {host.check("date -u +%FT%T").strip()}')
+    until_heartbeat(host, "cp1", "new.conf")
+
+
+def test_after_etc_kubernetes_is_deleted_the_command_of_doctor_brings_the_cluster_back(
+    host: Host, scenario: Scenario
+) -> None:
+    set_up_backups(host)
+    created = host.create("after-the-backup")
+    with scenario.outage(host):
+        host.check("rm -rf /etc/kubernetes")
+        host.until("! pgrep -x 'etcd|kube-apiserver'")
+        scenario.begin_repair()
+        diagnosis = " ".join(host.run("sudo backstay doctor").out.split())
+        command = host.diagnosis()["next_command"]
+        assert command.startswith("sudo backstay recover") and command in diagnosis
+        result = host.run(f"{command} --yes")
+    screen = " ".join((result.err + result.out).split())
+    assert result.status == 0, result
+    assert "install etcd again" not in diagnosis
+    assert "etcd's data is still in /var/lib/etcd" in screen and "Lost: nothing" in screen
+    assert not any(step in screen for step in ("backstay admit", "deploy systemd", "enable kubelet")), screen
+    assert created in scenario.after
+    assert scenario.lost == set()
+    until_heartbeat(host, "cp1", "/etc/kubernetes/admin.conf")
 
 
 def test_recover_stops_nothing_while_an_image_is_missing(host: Host) -> None:

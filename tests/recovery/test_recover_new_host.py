@@ -186,3 +186,26 @@ def test_a_new_machine_is_not_ok_until_kubectl_works_and_backups_run(
         assert host.run(*deploy, "--to", plane.path("/etc/systemd/system")) == 0, host.err
         host.run("status", "-v")
         assert "was rebuilt" not in host.out
+
+
+def test_a_host_that_has_lost_only_its_manifests_is_described_as_such_and_needs_no_backup_setup(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure(archives=False)
+        plane.wait_ready()
+        fill(plane, KEYS)
+        assert host.run("backup", "near", "--with-companions", "kubeadm") == 0, host.err
+        units = plane.path("/etc/systemd/system")
+        assert host.run("deploy", "systemd", "--to", units) == 0, host.err
+        (units / "multi-user.target.wants").mkdir(exist_ok=True)
+        (units / "multi-user.target.wants/kubelet.service").touch()
+        plane.kubelet.pause()
+        plane.kubelet.kill_all()
+        shutil.rmtree(plane.path("/etc/kubernetes"))
+        plane.kubelet.go_on()
+
+        assert f"but etcd's data is still in {plane.data}" in host.plan()["situation"]
+        report = host.json("recover", "--yes")
+        assert (report["lost_nothing"], bool(report["backups"]), report["reminders"]) == (True, True, [])

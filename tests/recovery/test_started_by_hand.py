@@ -247,3 +247,11 @@ def test_a_killed_recovery_is_resumed_and_rolled_back_but_not_under_a_running_st
     workstation.stop()
     workstation.type("backstay recover --rollback --yes --cluster-name default")
     assert (store.data / "member/snap/db").read_bytes().startswith(b"damaged!")
+
+
+def test_force_new_cluster_is_to_be_removed_from_the_command_line(workstation: Workstation, newest_peer: Peer) -> None:
+    store = Store(workstation, "etcd", newest_peer)
+    workstation.stop()
+    workstation.start(f"{store.command} --force-new-cluster")
+    workstation.type("backstay recover --at latest --plan", REFUSED)
+    assert "remove --force-new-cluster from the command line" in " ".join(workstation.said.split())

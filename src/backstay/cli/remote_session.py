@@ -43,7 +43,7 @@ FUNCTIONS = (
         steps.stop_new_member,
         steps.restore_old_state,
     ),
-    *(pki.can_follow, pki.store_pki, pki.install_pki),
+    *(pki.examine_host, pki.read_control_plane, pki.check_access, pki.store_pki, steps.install_pki),
     *(pki.read_awaited, pki.check_later, pki.store_later, pki.install_later, pki.restart_later),
 )
 """Everything that can be called on a host."""

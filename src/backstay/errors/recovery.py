@@ -43,6 +43,7 @@ class SourceUnclear(BackstayError):
         side=Side.YOU,
         meaning="Several of the sources that `backstay recover` found have data that the others lack: etcd was emptied or "
         "restored, or somebody has deleted many keys. backstay does not guess which data you want, not even with --yes. "
+        "`recover` also stops if it cannot tell whether to restore the saved CA or keep the current one. "
         "`kube restore` stops likewise if you may mean several states of a repository, and `restore` if two clusters share a name.",
         next_step="specify the source with `backstay recover --from SOURCE`; `backstay kube diff A B` compares the two",
     )

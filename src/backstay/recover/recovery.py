@@ -8,7 +8,7 @@ were moved aside.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -34,7 +34,7 @@ from backstay.recover.host import control_plane
 from backstay.recover.host.encryption_keys import KeyPlan
 from backstay.recover.host.new_host import FilesOfNewHost, InstallingPlan
 from backstay.recover.host.plan import ID_FORMAT, HostPlan
-from backstay.recover.host.saved_pki import SavedPki
+from backstay.recover.host.saved_pki import SavedControlPlane, SavedPki
 from backstay.recover.join.plan import JoinPlan
 from backstay.recover.join.report import JoinReport
 from backstay.recover.journal import RecoveryJournal
@@ -247,7 +247,7 @@ class Recovery:
         source: SourceFacts | None = None,
         fetched: Path | None = None,
         built: Path | None = None,
-        saved_pki: Mapping[str, bytes] | None = None,
+        saved_pki: SavedControlPlane | None = None,
     ) -> RecoverReport:
         """Found a cluster by `plan`. With `source`, the snapshot is not examined again; with `built`, it is not restored again.
 
@@ -447,7 +447,7 @@ class Recovery:
         source: SourceFacts | None = None,
         fetched: Path | None = None,
         built: Path | None = None,
-        saved_pki: Mapping[str, bytes] | None = None,
+        saved_pki: SavedControlPlane | None = None,
     ) -> Any:
         tools = self._tools
         with self._locked() as directory:
@@ -458,7 +458,7 @@ class Recovery:
             self.require_stopped_by_hand(plan)
             if fetched is not None and isinstance(plan, InstallingPlan) and plan.staging is not None:
                 move(fetched, plan.staging, tools.disk)
-            if saved_pki:
+            if saved_pki is not None:
                 SavedPki(tools.host, directory / plan.id, tools.disk).store(saved_pki)
             journal = journals.create(directory, plan, tools.disk, tools.clock, task)
             journal.after_line = tools.after_line

@@ -11,6 +11,7 @@ from backstay.durable import Disk
 from backstay.etcd.connection_options import NO_CREDENTIALS, Credentials
 from backstay.host import Host
 from backstay.host.control_plane import ETCD, Component
+from backstay.host.discovery import FilesOfStoppedHost
 from backstay.host.member.find import Members
 from backstay.host.member.interface import HostMember
 from backstay.recover.host.plan import HostPlan
@@ -68,7 +69,9 @@ class Work[P_co: HostPlan]:
     @property
     def pki(self) -> SavedPki:
         """The saved keys of the cluster, if the host has others."""
-        return SavedPki(self.host, self.journal.path.parent, self.disk)
+        manifests = self.plan.manifests
+        files = None if manifests is None else FilesOfStoppedHost(self.host.root, manifests, self.plan.aside)
+        return SavedPki(self.host, self.journal.path.parent, self.disk, files)
 
     def _members(self) -> Members:
         return Members(self.host, disk=self.disk, clock=self.clock, aside=self.plan.aside)

@@ -83,6 +83,8 @@ def _is_given_up(source: Source, state: ClusterState) -> bool:
     members = [other for other in state.sources if other.is_own and other.state is not None]
     if source.is_replaced or (source.fingerprint.is_empty and not source.is_accepted):
         return True
+    if state.is_reinstallation(source):
+        return True
     if any(replaces_salvage(state, other, source) for other in members):
         return True
     if source.is_own:

@@ -170,6 +170,8 @@ class Source:
     """The members that its data lists."""
     log: RaftLog | None = None
     """The end of the member's log that is a part of it; None for a plain backup."""
+    is_fresh: bool = False
+    """Whether it contains only what `kubeadm init` creates."""
     is_complete: bool = False
     """Whether it has every write that this member has acknowledged."""
     values: array[int] | None = None
@@ -248,4 +250,26 @@ class ClusterState:
     def is_empty(self, member: MemberState) -> bool:
         """Whether `member` is known to have no keys of users."""
         data = self.data_of(member)
-        return member.data is Data.NONE or (data is not None and data.fingerprint.is_empty)
+        if member.data is Data.NONE:
+            return True
+        return data is not None and (data.fingerprint.is_empty or self.is_reinstallation(data))
+
+    def is_unused(self, member: MemberState) -> bool:
+        """Check whether `member` is known to hold an empty or a freshly installed cluster."""
+        data = self.data_of(member)
+        return data is not None and (data.fingerprint.is_empty or data.is_fresh)
+
+    def is_reinstallation(self, source: Source) -> bool:
+        """Check whether `source` is a freshly installed cluster that has taken the place of an earlier one.
+
+        If no other source exists, a cluster without workloads is still worth recovering.
+        """
+        if not source.is_fresh or source.state is None:
+            return False
+        for other in self.sources:
+            if other.state is None or other.is_last_resort or other.fingerprint.is_empty:
+                continue
+            is_earlier = not other.is_fresh or (other.is_held and not source.is_held)
+            if is_earlier and not source.state.relation_to(other.state).contains:
+                return True
+        return False

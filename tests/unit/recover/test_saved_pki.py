@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
 import trustme
 
 from backstay.durable import LocalDisk
 from backstay.host import LocalHost
-from backstay.recover.host.lockout import Lockout, PkiWish, Reason
+from backstay.recover.host.lockout import HostEvidence, Lockout, PkiWish
 from backstay.recover.host.pki_change import change_to_saved
 from backstay.recover.host.plan import PkiAction
-from backstay.recover.host.saved_pki import SavedPki, awaited_pki
+from backstay.recover.host.relocation import Relocation, alternative_names
+from backstay.recover.host.saved_pki import SavedControlPlane, SavedPki, awaited_pki
 from backstay.recover.journal_lines import DIRECTORY, NAME
 from backstay.recover.sources.authority import certificates_in
 from backstay.runtime.clock import SystemClock
@@ -43,7 +46,8 @@ def test_another_host_keeps_its_names_and_its_private_keys() -> None:
     present = NEW.files("cp2", port=6444)
     changed = change_to_saved(SAVED, present, NOW).files
     (before,), (after,) = certificates_in(present[SERVER]), certificates_in(changed[SERVER])
-    assert (after.public_key(), after.subject) == (before.public_key(), before.subject)
+    assert after.public_key() == before.public_key()
+    assert set(alternative_names(before)) <= set(alternative_names(after))
     assert OLD.has_signed(changed[SERVER]) and OLD.has_signed(changed[ADMIN_CONF])
     assert SERVER.replace(".crt", ".key") not in changed
     assert b"127.0.0.1:6444" in changed[ADMIN_CONF]
@@ -66,22 +70,91 @@ def test_nothing_changes_during_a_rotation_or_with_the_same_keys() -> None:
     assert change_to_saved(SAVED, OLD.files(), NOW).files == {}
 
 
-def test_the_ca_of_etcd_comes_back_only_without_kubernetes() -> None:
+def test_the_ca_of_etcd_is_restored_too() -> None:
     def of_etcd(authority: trustme.CA) -> dict[str, bytes]:
         return {"/etc/etcd/ca.crt": authority.cert_pem.bytes(), "/etc/etcd/ca.key": authority.private_key_pem.bytes()}
 
-    saved, present = of_etcd(trustme.CA()), of_etcd(trustme.CA())
+    saved = of_etcd(trustme.CA())
+    present = of_etcd(trustme.CA())
     assert change_to_saved(saved, present, NOW).files == saved
-    assert saved.keys().isdisjoint(change_to_saved(SAVED | saved, PRESENT | present, NOW).files)
+    assert saved.items() <= change_to_saved(SAVED | saved, PRESENT | present, NOW).files.items()
 
 
-@pytest.mark.parametrize("reason", Reason)
-def test_keys_change_only_on_request_or_in_the_plan_of_a_person_after_a_new_installation(reason: Reason) -> None:
-    lockout = Lockout(reason=reason, saved=SAVED)
-    restoring = {wish for wish in PkiWish if lockout.action(wish) is PkiAction.RESTORE}
-    assert restoring == {PkiWish.RESTORE, *([PkiWish.OFFER] if reason is Reason.NEW_INSTALLATION else [])}
-    assert lockout.action(PkiWish.OFFER, is_whole_cluster=False) is not PkiAction.RESTORE
-    assert lockout.action(PkiWish.NONE).stores_keys == (reason is not Reason.ROTATION)
+def certificate_files(path: str, certificate: trustme.LeafCert) -> dict[str, bytes]:
+    return {
+        path: certificate.cert_chain_pems[0].bytes(),
+        path.replace(".crt", ".key"): certificate.private_key_pem.bytes(),
+    }
+
+
+@pytest.mark.parametrize("days", [-1, 20, 365])
+def test_a_reissued_certificate_keeps_the_saved_names_and_adds_the_new_ones(days: int) -> None:
+    old = OLD.authority.issue_cert(
+        "api.example.org", common_name="kube-apiserver", not_after=NOW + timedelta(days=days)
+    )
+    changed = change_to_saved(SAVED | certificate_files(SERVER, old), PRESENT, NOW).files
+    (certificate,) = certificates_in(changed[SERVER])
+    assert {str(name.value) for name in alternative_names(certificate)} == {"api.example.org", "127.0.0.1", "cp1"}
+    assert OLD.has_signed(changed[SERVER])
+    assert certificate.not_valid_after_utc > NOW + timedelta(days=30)
+
+
+def test_a_reissued_certificate_has_the_saved_group_because_the_data_may_lack_a_newer_binding() -> None:
+    path = "/etc/kubernetes/pki/apiserver-kubelet-client.crt"
+    name = "kube-apiserver-kubelet-client"
+    old = OLD.authority.issue_cert(name, common_name=name, organization_name="system:masters", not_after=NOW)
+    new = NEW.authority.issue_cert(name, common_name=name)
+    changed = change_to_saved(SAVED | certificate_files(path, old), PRESENT | certificate_files(path, new), NOW).files
+    (certificate,) = certificates_in(changed[path])
+    assert "O=system:masters" in certificate.subject.rfc4514_string()
+    assert certificate.not_valid_after_utc > NOW
+
+
+def test_saved_subjects_get_the_name_of_this_node() -> None:
+    peer = "/etc/kubernetes/pki/etcd/peer.crt"
+    kubelet = "/etc/kubernetes/pki/kubelet.crt"
+
+    def files(keys: ClusterKeys, name: str) -> dict[str, bytes]:
+        return {
+            **keys.files(name),
+            **certificate_files(peer, keys.authority.issue_cert(name, common_name=name)),
+            **certificate_files(kubelet, keys.authority.issue_cert(name, common_name=f"system:node:{name}")),
+        }
+
+    relocation = Relocation(old_name="cp1", old_address="10.0.0.1", name="cp2", address="10.0.0.2")
+    changed = change_to_saved(files(OLD, "cp1"), files(NEW, "cp2"), NOW, relocation).files
+    subjects = [next(certificates_in(changed[path])).subject.rfc4514_string() for path in (peer, kubelet)]
+    assert [subject.partition(",")[0] for subject in subjects] == ["CN=cp2", "CN=system:node:cp2"]
+
+
+@pytest.mark.parametrize(
+    ("default", "without_option", "with_keep"),
+    [
+        (PkiAction.RESTORE, PkiAction.RESTORE, PkiAction.KEEP),
+        (PkiAction.ASK, PkiAction.ASK, PkiAction.KEEP),
+        (PkiAction.KEEP, PkiAction.KEEP, PkiAction.KEEP),
+        (PkiAction.KEEP_ROTATED, PkiAction.KEEP_ROTATED, PkiAction.KEEP_ROTATED),
+    ],
+)
+def test_the_option_overrides_the_default(default: PkiAction, without_option: PkiAction, with_keep: PkiAction) -> None:
+    lockout = Lockout(default=default, saved=SavedControlPlane(SAVED))
+    assert [lockout.action(wish) for wish in PkiWish] == [PkiAction.RESTORE, with_keep, without_option]
+
+
+@pytest.mark.parametrize(
+    ("difference", "doubt"),
+    [
+        ({"name": "cp9"}, "cp9 is not a control-plane node"),
+        ({"is_unused": False}, "does not hold a new, unused cluster"),
+        ({"kept_keys": [TOKEN_KEY]}, "may have been rotated"),
+        ({"unread_backups": ["a later backup"]}, "could not be checked"),
+        ({"absent_hosts": ["cp2"]}, "does not cover cp2"),
+    ],
+)
+def test_a_reinstallation_needs_all_of_its_evidence(difference: dict[str, Any], doubt: str) -> None:
+    evidence = HostEvidence(name="cp1", saved_names=["cp1", "cp2"], is_unused=True)
+    assert evidence.why_not_reinstalled() == ""
+    assert doubt in replace(evidence, **difference).why_not_reinstalled()
 
 
 def installed_again(root: Path, disk: LocalDisk) -> SavedPki:
@@ -90,7 +163,7 @@ def installed_again(root: Path, disk: LocalDisk) -> SavedPki:
     directory = host.path(DIRECTORY) / "20270104T171210Z"
     directory.mkdir(parents=True)
     (directory / NAME).touch()
-    SavedPki(host, directory, LocalDisk()).store(SAVED)
+    SavedPki(host, directory, LocalDisk()).store(SavedControlPlane(SAVED))
     return SavedPki(host, directory, disk)
 
 

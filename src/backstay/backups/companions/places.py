@@ -249,14 +249,14 @@ def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
             for container in read_pod(files.read(manifest)).containers:
                 program = next((name for name in CONTROL_PLANE if container.arguments_of(name) is not None), "")
                 words = container.arguments_of(program) if program else container.words
-                yield from _of_flags(files, program, words or (), container.on_host)
+                yield from places_of_flags(files, program, words or (), container.on_host)
         except OSError, ValueError:  # discovery reports it; the backup must still have the key of its Secrets
             yield from _encryption_in(files, [manifest])
     for program in CONTROL_PLANE:
         if program != "etcd":
             yield from _of_unit(files, program)
             if found_in := docker.find_program(files, program):
-                yield from _of_flags(files, program, found_in.arguments, found_in.container.on_host)
+                yield from places_of_flags(files, program, found_in.arguments, found_in.container.on_host)
 
 
 def _of_mounts(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
@@ -288,7 +288,7 @@ def _has_only_settings(files: HostFiles, directory: str) -> bool:
     return len(sizes) <= _MOST_SETTINGS and sum(sizes) <= _MOST_SETTINGS_BYTES
 
 
-def _file_flags(words: Sequence[str]) -> Iterator[tuple[str, str]]:
+def file_flags(words: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Each flag that names a file, with its path. Kubernetes' programs read `_` as `-`, and start in the root directory."""
     values: dict[str, list[str]] = {}
     for word, following in pairwise((*words, "")):
@@ -309,15 +309,15 @@ def _of_unit(files: HostFiles, program: str) -> Iterator[Place]:
     if unit is not None:
         with contextlib.suppress(OSError, ValueError):
             service = systemd_unit.read_service(files, unit)
-            yield from _of_flags(files, program, service.arguments_of(program) or ())
+            yield from places_of_flags(files, program, service.arguments_of(program) or ())
             yield from (Place(path, CONFIGURATION) for path in service.files if path.startswith("/etc/"))
 
 
-def _of_flags(
+def places_of_flags(
     files: HostFiles, program: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
 ) -> Iterator[Place]:
     """The files that flags name. Keys and certificates of the control plane's programs must exist, and all of the API server."""
-    for flag, value in _file_flags(words):
+    for flag, value in file_flags(words):
         if flag == _ENCRYPTION_FLAG:
             kind = ENCRYPTION
         elif value.endswith(_PKI_ENDINGS):

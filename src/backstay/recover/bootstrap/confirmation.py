@@ -34,6 +34,8 @@ def wants_name(facts: RecoverFacts) -> bool:
 
 def replaces_served_data(facts: RecoverFacts) -> bool:
     """Whether the guard wants a name for the member of this host."""
+    if facts.is_reinstalled:  # the other CA proves that an unused cluster has replaced the saved one
+        return False
     state = state_of(facts)
     return bool(members_to_confirm(state, state.members[:1]))
 

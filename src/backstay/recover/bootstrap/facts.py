@@ -38,7 +38,7 @@ from backstay.recover.first_member import Vote, Voter
 from backstay.recover.host.eligibility import refuse_manual_member
 from backstay.recover.host.encryption_keys import KeyPlan
 from backstay.recover.host.facts import HostFacts, gather_host, why_api_server_unready
-from backstay.recover.host.lockout import NO_LOCKOUT, Lockout, PkiWish, Reason
+from backstay.recover.host.lockout import NO_LOCKOUT, Lockout, PkiWish
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.host.reachability import PeerSettings, find_obstacles, read_peer_settings, refuse_unreachable
@@ -147,7 +147,7 @@ class RecoverFacts(HostFacts):
     is_database_removed: bool = False
     """Whether etcd runs on a database that is no longer in its data directory."""
     is_reinstalled: bool = False
-    """Whether the host has a new cluster, with new keys."""
+    """Whether the host has a new, unused cluster with new keys."""
 
     @property
     def source(self) -> SourceFacts:
@@ -207,7 +207,7 @@ def gather_facts(
         stamp=stamp_of(found.data_directory),
         position=position_of(own),
         is_database_removed=removed is not None and removed.role is FileRole.DATABASE,
-        is_reinstalled=options.lockout.reason is Reason.NEW_INSTALLATION,
+        is_reinstalled=options.lockout.is_reinstalled,
         voter=voter_of(host, found.cluster_name, found.data_directory),
         votes=votes_of(options.seen, stored(found.data_directory)),
         now=int(clock.now().timestamp()),
@@ -471,9 +471,7 @@ def refuse_healthy(facts: RecoverFacts, cluster_name: str) -> None:
     typed = f"`{cluster_name}` is not the --name of the etcd on this host; " if cluster_name else ""
     repair = advice("`sudo backstay doctor` repairs that, or says how; ") if facts.has_alarm else ""
     what = f"the cluster of `{facts.cluster_name}` {'still serves' if facts.has_alarm else 'is healthy'}"
-    if facts.is_reinstalled:
-        what = f"`{facts.cluster_name}` was installed again, and its new cluster serves"
-    elif facts.choice.own_data is Data.NONE or facts.old.was_emptied:
+    if facts.choice.own_data is Data.NONE or facts.old.was_emptied:
         what = f"etcd on `{facts.cluster_name}` serves a new cluster"
     raise errors.CLUSTER_HEALTHY.error(
         what,

@@ -142,6 +142,10 @@ class RecoverPlan(new_host.InstallingPlan):
     """Of the data that is replaced. None if it serves users: whoever confirms that gives up their further writes too."""
     pki: PkiAction = PkiAction.NONE
     is_reinstalled: bool = False
+    pki_doubt: str = ""
+    """Why the operator has to decide about the keys."""
+    omissions: tuple[str, ...] = ()
+    """The parts of the saved control plane that cannot be restored. They are also among the `notices`."""
 
     @property
     def expected(self) -> tuple[OtherHost, ...]:
@@ -209,9 +213,10 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     files = options.new_files.to_install() if options.new_files is not None else ()
     times = (options.drill_times or WITHOUT_A_DRILL).scaled_to(facts.source.file_size)
     steps = _steps(facts, restore, program, exchanges, host["aside"], times, is_drilled=options.is_drilled)
-    pki = options.lockout.action(options.pki, is_whole_cluster=_has_all_hosts(facts, options))
+    pki = options.lockout.action(options.pki)
     steps = _with_pki(steps, pki)
-    notices = [*options.lockout.notices, *_notices(facts, restore, why_offline, options)]
+    omissions = (*options.lockout.notices, *(options.lockout.change.omitted if pki is PkiAction.RESTORE else ()))
+    notices = [*omissions, *_notices(facts, restore, why_offline, options)]
     notices += lease_notices(facts.source, stale_ttl, is_complete=not why_incomplete, keeps_all=options.keeps_leases)
     notices += foreign_lease_notices(choice.foreign_leased_keys, is_complete=not why_incomplete)
     if options.new_files is not None:
@@ -229,8 +234,10 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         source_age=age.total_seconds() if age is not None else 0.0,
         why_others_unknown=why_others_unknown,
         files=files,
-        reminders=options.new_files.reminders if options.new_files is not None else options.lockout.notices,
+        reminders=options.new_files.reminders if options.new_files is not None else (),
         pki=pki,
+        pki_doubt=options.lockout.doubt,
+        omissions=omissions,
         is_reinstalled=facts.is_reinstalled,
         lasting_keys=choice.lasting_keys,
         is_of_kubernetes=bool(facts.source.kubernetes_prefix) or facts.api_server_port is not None,
@@ -275,15 +282,13 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     )
 
 
-def _has_all_hosts(facts: RecoverFacts, options: RecoverOptions) -> bool:
-    return options.is_stopped_first or len(_gone(facts, options)) == len(facts.old.joining)
-
-
 def _with_pki(steps: list[PlannedStep], pki: PkiAction) -> list[PlannedStep]:
     """The keys change while nothing runs."""
     if pki is not PkiAction.RESTORE:
         return steps
-    title = "put the saved CAs, certificates and kubeconfigs in place, keep the present ones, and restart the kubelet"
+    title = (
+        "restore the saved CAs, certificates, kubeconfigs and flags, keep the replaced files, and restart the kubelet"
+    )
     before = [step.name for step in steps].index("exchange")
     return [*steps[:before], PlannedStep("pki", title, 1.0), *steps[before:]]
 
@@ -457,7 +462,7 @@ def _steps(
 def _situation(facts: RecoverFacts, options: RecoverOptions) -> str:
     name, data = facts.cluster_name, facts.choice.own_data
     if options.new_files is not None:
-        return "this host is new, and has no data"
+        return _situation_without_control_plane(facts)
     if facts.is_reinstalled:
         return f"the host {name} was installed again, and its etcd has a new cluster"
     if facts.is_database_removed:
@@ -468,6 +473,12 @@ def _situation(facts: RecoverFacts, options: RecoverOptions) -> str:
         )
     sentences = {Data.DAMAGED: f"the data of {name} is damaged", Data.NONE: f"etcd on {name} has no data"}
     return sentences.get(data, f"etcd on {name} does not serve")
+
+
+def _situation_without_control_plane(facts: RecoverFacts) -> str:
+    data = {Data.NONE: "and there is no etcd data", Data.DAMAGED: "and etcd's data is damaged"}
+    condition = data.get(facts.choice.own_data, f"but etcd's data is still in {facts.data_directory}")
+    return f"the manifests of the control plane are missing on this host, {condition}"
 
 
 def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, options: RecoverOptions) -> list[str]:

@@ -69,6 +69,8 @@ class RecoverReport:
     routine_notes: tuple[str, ...] = ()
     """Those `notes` that leave nothing to do."""
     pki: PkiAction = PkiAction.NONE
+    omissions: tuple[str, ...] = ()
+    """The parts of the saved control plane that are not back, and any address that must be redirected."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,6 +168,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         start_command=plan.start_command,
         routine_notes=tuple(routine),
         pki=plan.pki,
+        omissions=plan.omissions,
     )
 
 

@@ -61,7 +61,7 @@ def try_kubectl(
     host: Host, clock: Clock, *, patience: float = 0.0, seconds: float = BUSY_SECONDS
 ) -> KubectlResult | None:
     """Ask for up to `patience` seconds, and wait `seconds` for each answer. None if this user has no admin.conf to try."""
-    if (access := _read(host, ADMIN_CONF)) is None:
+    if (access := read_kubeconfig(host, ADMIN_CONF)) is None:
         return None
     result = KubectlResult(access.server)
     with ApiServer(access, {}).hurried(seconds) as server:
@@ -75,12 +75,12 @@ def try_kubectl(
 
 def with_rights(result: KubectlResult, host: Host, seconds: float) -> KubectlResult:
     """Add whether a working API server refuses the administrator. /readyz is open to everybody, so it does not show that."""
-    if result.why or (access := _read(host, ADMIN_CONF)) is None:
+    if result.why or (access := read_kubeconfig(host, ADMIN_CONF)) is None:
         return result
     answer = _get(access, "/api/v1/namespaces?limit=1", seconds)
     if answer is None or answer.status != HTTPStatus.FORBIDDEN:
         return result
-    master = _read(host, SUPER_ADMIN_CONF)
+    master = read_kubeconfig(host, SUPER_ADMIN_CONF)
     path = f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{ADMIN_BINDING}"
     binding = _get(master, path, seconds) if master is not None else None
     is_known = binding is not None and binding.status in (HTTPStatus.OK, HTTPStatus.NOT_FOUND)
@@ -91,7 +91,7 @@ def readiness_with_credentials(host: Host, port: int, address: str, seconds: flo
     """The answer of /readyz at an address of this machine, to the first client certificate of this host that it accepts."""
     url = f"https://{f'[{address}]' if ':' in address else address}:{port}"
     for file in _KUBECONFIGS:
-        access = _read(host, file)
+        access = read_kubeconfig(host, file)
         if access is None or not access.certificate:
             continue
         # The server's certificate may lack this address. A client certificate gives nothing away, unlike a token.
@@ -102,7 +102,8 @@ def readiness_with_credentials(host: Host, port: int, address: str, seconds: flo
     return None
 
 
-def _read(host: Host, kubeconfig: str) -> Access | None:
+def read_kubeconfig(host: Host, kubeconfig: str) -> Access | None:
+    """Return the server and credentials in a kubeconfig of the host; None if it cannot be used non-interactively."""
     try:
         access = read_access({}, file=host.path(kubeconfig))
     except BackstayError:

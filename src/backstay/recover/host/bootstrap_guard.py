@@ -11,12 +11,13 @@ import contextlib
 from pathlib import Path
 
 from backstay import errors
-from backstay.durable import rewrite, translated, write_durable
+from backstay.durable import Disk, rewrite, translated, write_durable
 from backstay.host.bootstrap_guard_manifest import guarded_manifest
 from backstay.host.bootstrap_guard_unit import DROP_IN, environment_file, guard_file, guard_unit
 from backstay.host.control_plane import ETCD, Component, Supervisor
 from backstay.host.discovery import HostFiles
 from backstay.recover.host.plan import HostPlan
+from backstay.recover.host.saved_pki import SavedPki
 from backstay.recover.step_context import Result, Work
 from backstay.runtime import file_status
 
@@ -70,6 +71,15 @@ def update_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
         remove_guard(work)
     else:
         install_guard(work, peer_urls)
+
+
+def discard_original(beside_journal: Path, pki: SavedPki, disk: Disk) -> None:
+    """Forget the unguarded manifest if `pki` has written it, so that the rollback ends with the host's own manifest."""
+    original = beside_journal / _ORIGINAL
+    if file_status.exists(original) and original.read_bytes() in pki.installed_files().values():
+        with translated(original):
+            original.unlink()
+            disk.sync_directory(beside_journal)
 
 
 def has_log(plan: HostPlan) -> bool:

@@ -26,7 +26,7 @@ from backstay.host.api_server_readiness import (
     is_working,
     settled_readiness,
 )
-from backstay.host.control_plane import API_SERVER, Component, Supervisor
+from backstay.host.control_plane import API_SERVER, ETCD, Component, Supervisor
 from backstay.host.discovery import (
     EtcdHost,
     FilesOfStoppedHost,
@@ -46,6 +46,7 @@ from backstay.host.pod import PodHost
 from backstay.recover.host.admin_kubeconfig import why_kubectl_fails
 from backstay.recover.host.eligibility import (
     choose_etcd,
+    external_etcd,
     refuse_silent_mount,
     refuse_unmounted,
     refuse_unwritable,
@@ -235,6 +236,13 @@ def stop_title(facts: HostFacts, aside: Path) -> str:
 
 def _urls(etcd: Installation, flag: str) -> list[str]:
     return [url.strip() for url in etcd.flags.get(flag, "").split(",") if url.strip()]
+
+
+def find_api_components(host: Host, discovery: EtcdHost) -> tuple[Component, ...]:
+    """The API server and the controllers, in the order in which they stop."""
+    etcd = external_etcd(discovery)
+    found = find_components(host, discovery, etcd) if etcd is not None else ()
+    return tuple(component for component in found if component.name != ETCD)
 
 
 def files_of(host: Host, stopped: HostPlan | None) -> HostFiles:

@@ -10,10 +10,10 @@ from backstay.backups.companions.paths import MANIFEST
 from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import EtcdHost, HostFiles
 from backstay.host.discovery.pod_manifest import read_pod, version_of
+from backstay.recover.sources.fresh_installation import KUBEADM_CONFIG
 from backstay.recover.sources.reader import Reading, caught
 from backstay.sources.stored import StoredSource
 
-_KUBEADM_CONFIG = b"/registry/configmaps/kube-system/kubeadm-config"
 _VERSION = re.compile(rb"kubernetesVersion: v(\d+\.\d+\.\d+)")
 
 
@@ -41,6 +41,6 @@ def _release_in(manifests: Iterable[bytes]) -> str:
 
 
 def _release_by_kubeadm(source: Reading) -> str:
-    item = StoredSource(source.store).get(_KUBEADM_CONFIG) if source.unread is None else None
+    item = StoredSource(source.store).get(KUBEADM_CONFIG) if source.unread is None else None
     found = _VERSION.search(item.value) if item is not None else None
     return found[1].decode() if found else ""

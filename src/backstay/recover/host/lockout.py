@@ -1,141 +1,257 @@
-"""Notices that a host has other keys than the recovered cluster had, as after a new `kubeadm init`, and decides about them.
+"""Detects that a host has other CAs than the recovered cluster had, and decides whether the saved control plane is restored.
 
-etcd has neither the CA nor the key that signs tokens. With new ones, the control plane is healthy, and nobody else gets in.
-`saved_pki` puts the saved ones in place.
+etcd contains neither the CA nor the service account signing key. With new ones, the control plane is healthy, but no node or user
+can connect to it. Restoring the saved CA is harmful too if it was replaced on purpose, so only a proven reinstallation does that
+by default. `saved_pki` installs the saved files.
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from datetime import datetime
-from enum import Enum, StrEnum, auto
+from enum import StrEnum
 
-from backstay.backups.companions.paths import PKI, SERVICE_ACCOUNT_KEYS
+from backstay import errors
+from backstay.backups.companions.paths import SERVICE_ACCOUNT_KEYS
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
+from backstay.formats.membership import Member
 from backstay.history.relation import Relation
 from backstay.host import Host
 from backstay.host.discovery import HostFiles
 from backstay.host.manual import ManualHost
+from backstay.recover.host.changed_files import Files
 from backstay.recover.host.pki_change import has_other_keys, is_internal, public_key_path
 from backstay.recover.host.plan import PkiAction
-from backstay.recover.host.saved_pki import awaited_pki, change_on, pki_among
+from backstay.recover.host.saved_pki import ControlPlaneChange, SavedControlPlane, awaited_pki, change_on
 from backstay.recover.sources.authority import PUBLISHED
+from backstay.recover.sources.candidate import Candidate, Kind
 from backstay.recover.sources.comparison import SourceComparison
 from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import LOCKED, Reading, caught
-from backstay.repository.points.companions import CompanionFile
 from backstay.sources.stored import StoredSource
 
 _OF_TOKENS = "pods and pipelines with the token of a service account"
 _OF_AUTHORITY = "kubelets, users and other clients with a certificate or kubeconfig of that cluster"
+_AUTHORITIES = ("/ca.crt", "/ca.pem")
+CLUSTER_KEYS = (*SERVICE_ACCOUNT_KEYS, *_AUTHORITIES)
+"""The endings of the files that all control-plane hosts must share."""
 
 
 class PkiWish(StrEnum):
-    """The value of --pki. Without the option, a person gets an `OFFER` in the plan, and a script has `NONE`."""
+    """The value of --pki."""
 
     RESTORE = "restore"
     KEEP = "keep"
-    OFFER = "offer"
     NONE = ""
 
 
-class Reason(Enum):
-    """What etcd's present data shows about the other keys."""
-
-    NEW_INSTALLATION = auto()
-    """It is a new cluster."""
-    ROTATION = auto()
-    """It is the saved cluster, so its clients have got the new keys."""
-    UNKNOWN = auto()
+AskPki = Callable[[str], PkiWish]
+"""Shows why the keys are in doubt, and returns the operator's decision; `NONE` if nobody can be asked."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lockout:
-    """The other keys of a host. `saved` are the files that can replace them; `notices` say who stays locked out anyway."""
+    """How the keys of a host differ from those of the recovered cluster."""
 
-    reason: Reason = Reason.UNKNOWN
-    saved: dict[str, bytes] = field(default_factory=dict, repr=False)
+    default: PkiAction = PkiAction.NONE
+    """What happens without --pki."""
+    doubt: str = ""
+    """Why the operator has to decide, if the `default` is to ask."""
+    is_reinstalled: bool = False
+    saved: SavedControlPlane | None = None
+    """The files that can replace those of the host."""
+    change: ControlPlaneChange = ControlPlaneChange({})  # noqa: RUF009 - immutable
     notices: tuple[str, ...] = ()
+    """Who stays locked out even if the saved files are restored."""
 
-    def action(self, wish: PkiWish, *, is_whole_cluster: bool = True) -> PkiAction:
-        """Keys change unasked only after a new installation, and only if the plan has all hosts, which must agree on them."""
-        if not self.saved:
+    def action(self, wish: PkiWish) -> PkiAction:
+        """Return what the recovery does about the keys."""
+        if self.saved is None:
             return PkiAction.NONE
-        is_offered = wish is PkiWish.OFFER and self.reason is Reason.NEW_INSTALLATION and is_whole_cluster
-        if wish is PkiWish.RESTORE or is_offered:
+        if wish is PkiWish.RESTORE:
             return PkiAction.RESTORE
-        return PkiAction.KEEP_ROTATED if self.reason is Reason.ROTATION else PkiAction.KEEP
+        if wish is PkiWish.KEEP and self.default is not PkiAction.KEEP_ROTATED:
+            return PkiAction.KEEP
+        return self.default
 
 
 NO_LOCKOUT = Lockout()
 
 
-def find_lockout(source: Reading, comparison: SourceComparison, host: Host, files: HostFiles, now: datetime) -> Lockout:
-    """`NO_LOCKOUT` if the host has the keys of `source`."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HostEvidence:
+    """The facts that show whether a host with other keys than the backup was reinstalled."""
+
+    name: str
+    saved_names: Sequence[str]
+    """The names of the saved control-plane nodes."""
+    is_unused: bool
+    """Whether its etcd is known to contain only what `kubeadm init` creates."""
+    kept_keys: Sequence[str] = ()
+    """The saved CAs and signing keys that it still has. `kubeadm init` after a reset replaces all of them."""
+    unread_backups: Sequence[str] = ()
+    """The backups that may contain its CA, but could not be checked."""
+    absent_hosts: Sequence[str] = ()
+    """The control-plane hosts that the plan does not cover."""
+
+    def why_not_reinstalled(self) -> str:
+        """Return why the host does not count as reinstalled, or an empty string if it does."""
+        if self.name not in self.saved_names:
+            return f"{self.name} is not a control-plane node of the saved cluster"
+        if not self.is_unused:
+            return f"etcd on {self.name} does not hold a new, unused cluster"
+        if self.kept_keys:
+            return f"{self.name} still has the saved {self.kept_keys[0]}, so its other keys may have been rotated"
+        if self.unread_backups:
+            return f"{self.unread_backups[0]} could not be checked for a CA rotation"
+        if self.absent_hosts:
+            return f"this plan does not cover {', '.join(self.absent_hosts)}"
+        return ""
+
+
+def find_lockout(
+    source: Reading,
+    comparison: SourceComparison,
+    host: Host,
+    files: HostFiles,
+    now: datetime,
+    *,
+    name: str,
+    members: Sequence[Member],
+    absent_hosts: Sequence[str],
+) -> Lockout:
+    """Compare the keys of the host `name` with those in the backup of `source`, whose etcd had these `members`."""
     backup = (source.base or source).candidate
     companions = caught(backup.companions)
     if isinstance(companions, BackstayError) or not companions:
         notices = _without_saved_keys(source, comparison.member, needs_key=isinstance(companions, LOCKED))
-        return Lockout(reason=_reason(source, comparison), notices=notices) if notices else NO_LOCKOUT
-    replaced = replaced_keys(companions, files)
+        return (
+            Lockout(is_reinstalled=comparison.has_new_cluster(source.state), notices=notices) if notices else NO_LOCKOUT
+        )
+    saved = SavedControlPlane.of(companions, (url for member in members for url in member.client_urls))
+    replaced = replaced_keys(saved.files, files)
     if not replaced:
         return NO_LOCKOUT
-    saved = pki_among(companions)
-    changed = {} if isinstance(host, ManualHost) else change_on(host, saved, now).files
-    notices = ()
-    if left := {path: who for path, who in replaced.items() if not _is_among(path, changed, files)}:
-        notices = (
-            f"the saved keys cannot replace {', '.join(left)}, so {'; and '.join(dict.fromkeys(left.values()))} "
-            f"are locked out. `{backup.command_for_companions('saved-keys')}` writes the saved files",
-        )
-    reason = _reason(source, comparison)
-    if reason is Reason.ROTATION and changed and awaited_pki(host, LocalDisk(), now) is not None:
-        reason = Reason.UNKNOWN  # an earlier recovery has put the saved data beside the keys of a new installation
-    return Lockout(reason=reason, saved=saved if changed else {}, notices=notices)
+    change = ControlPlaneChange({}) if isinstance(host, ManualHost) else change_on(host, files, saved, now)
+    holders, unread = _backups_with_present_keys(source, comparison, list(replaced), files)
+    # After `--pki keep`, backups contain the saved data beside the keys of the new installation. That is not a rotation.
+    is_rotated = bool(holders) and awaited_pki(host, LocalDisk(), now) is None
+    evidence = HostEvidence(
+        name=name,
+        saved_names=[member.name for member in members],
+        is_unused=comparison.has_new_cluster(source.state),
+        kept_keys=kept_keys(saved.files, files),
+        unread_backups=unread,
+        absent_hosts=absent_hosts,
+    )
+    doubt = "" if is_rotated else evidence.why_not_reinstalled()
+    if is_rotated:
+        default = PkiAction.KEEP_ROTATED
+    elif doubt:
+        default = PkiAction.ASK
+    else:
+        default = PkiAction.RESTORE
+    return Lockout(
+        default=default,
+        doubt=doubt,
+        is_reinstalled=evidence.is_unused and not is_rotated and not evidence.kept_keys,
+        saved=saved if change.files else None,
+        change=change,
+        notices=() if is_rotated else _irreplaceable(replaced, change, files, backup),
+    )
 
 
-def with_awaited_keys(
-    lockout: Lockout, source: Reading, comparison: SourceComparison, host: Host, now: datetime
-) -> Lockout:
-    """For --pki restore. After a recovery that has left the keys of a new installation, the backups have only those."""
-    awaited = None if lockout.saved else awaited_pki(host, LocalDisk(), now)
-    if awaited is None or _reason(source, comparison) is Reason.NEW_INSTALLATION:
-        return lockout
-    return Lockout(saved=awaited.read())
+def earlier_lockout(host: Host, files: HostFiles, now: datetime) -> Lockout:
+    """Return the lockout that an earlier recovery has left. Later backups contain only the keys of the new installation."""
+    awaited = awaited_pki(host, LocalDisk(), now)
+    if awaited is None:
+        return NO_LOCKOUT
+    saved = awaited.read()
+    return Lockout(default=PkiAction.KEEP, saved=saved, change=change_on(host, files, saved, now))
 
 
-def replaced_keys(saved: Sequence[CompanionFile], files: HostFiles) -> dict[str, str]:
-    """The paths of the `saved` CAs and signing keys in whose place the host has others, each with those who depend on it."""
+def undecided_error(doubt: str) -> BackstayError:
+    """Return the error for a plan whose question about the keys nobody has answered."""
+    return errors.SOURCE_UNCLEAR.error(
+        "the CA or the service account signing key differs from the backup, so you have to choose which to use",
+        why=doubt,
+        next_step="run the same command with `--pki restore` to restore the saved keys, so that the nodes and users of the saved "
+        "cluster can connect; or with `--pki keep` to keep the current keys, for example if they replaced compromised ones",
+    )
+
+
+def replaced_keys(saved: Files, files: HostFiles) -> dict[str, str]:
+    """Return the `saved` CAs and signing keys that the host has replaced, each with the clients that depend on it."""
     replaced = {}
-    pki = {file.listed.path: file for file in saved if file.listed.kind == PKI}
-    for path, file in pki.items():
-        if is_internal(path, pki):
-            continue
-        if path.endswith(SERVICE_ACCOUNT_KEYS):
-            if _is_replaced(file, (path, public_key_path(path)), files):
-                replaced[path] = _OF_TOKENS
-        elif path.endswith(("/ca.crt", "/ca.pem")) and _is_replaced(file, (path,), files):
-            replaced[path] = _OF_AUTHORITY
+    for path in _cluster_keys(saved):
+        if has_other_keys(saved[path], _present_keys(path, files)):
+            replaced[path] = _OF_TOKENS if path.endswith(SERVICE_ACCOUNT_KEYS) else _OF_AUTHORITY
     return replaced
+
+
+def kept_keys(saved: Files, files: HostFiles) -> list[str]:
+    """Return the `saved` CAs and signing keys in the cluster's own PKI directory that the host still has."""
+    replaced = replaced_keys(saved, files)
+    directories = {path.rpartition("/")[0] for path in replaced}
+    beside = (path for path in _cluster_keys(saved) if path.rpartition("/")[0] in directories)
+    return [path for path in beside if path not in replaced and _present_keys(path, files)]
+
+
+def _cluster_keys(saved: Files) -> list[str]:
+    return [path for path in saved if path.endswith(CLUSTER_KEYS) and not is_internal(path, saved)]
+
+
+def _present_keys(path: str, files: HostFiles) -> bytes:
+    content = b""
+    for one in (path, public_key_path(path)) if path.endswith(SERVICE_ACCOUNT_KEYS) else (path,):
+        with contextlib.suppress(OSError, ValueError):  # the preflight reports a missing file
+            content += files.read_bytes(one)
+    return content
+
+
+def _backups_with_present_keys(
+    source: Reading, comparison: SourceComparison, paths: Sequence[str], files: HostFiles
+) -> tuple[list[str], list[str]]:
+    """Return the backups from before the history break that contain the host's keys, and those that could not be checked."""
+    holders: list[str] = []
+    unread: list[str] = []
+    authorities = [path for path in paths if path.endswith(_AUTHORITIES)] or paths
+    backups = [one for one in comparison.reader.candidates if one.kind is Kind.BACKUP and one.backup is None]
+    comparison.add(backup.newest for backup in backups if not backup.is_last_resort)
+    for backup in backups:
+        state = comparison.states.get(backup.newest)
+        relation = Relation.UNKNOWN if state is None else state.relation_to(source.state)
+        if relation is Relation.UNRELATED or (not relation.contains and comparison.is_unused(backup.newest)):
+            continue  # a backup of the new installation
+        companions = caught(backup.companions)
+        if isinstance(companions, BackstayError):
+            # The source has the old CA, so only a later backup can contain its successor.
+            if backup.time is None or source.time is None or backup.time > source.time:
+                unread.append(backup.title)
+            continue
+        saved = SavedControlPlane.of(companions).files
+        if all(path in saved for path in authorities) and replaced_keys(saved, files).keys().isdisjoint(authorities):
+            (unread if relation is Relation.UNKNOWN else holders).append(backup.title)
+    return holders, unread
+
+
+def _irreplaceable(
+    replaced: dict[str, str], change: ControlPlaneChange, files: HostFiles, backup: Candidate
+) -> tuple[str, ...]:
+    left = {path: who for path, who in replaced.items() if not _is_among(path, change.files, files)}
+    if not left:
+        return ()
+    return (
+        f"the saved keys cannot replace {', '.join(left)}, so {'; and '.join(dict.fromkeys(left.values()))} "
+        f"are locked out. `{backup.command_for_companions('saved-keys')}` writes the saved files",
+    )
 
 
 def _is_among(path: str, others: Iterable[str], files: HostFiles) -> bool:
     return any(files.path(path).resolve() == files.path(other).resolve() for other in others)
-
-
-def _reason(source: Reading, comparison: SourceComparison) -> Reason:
-    own = [one for one in comparison.reader.candidates if comparison.is_own(one)]
-    comparison.add(own)
-    for state in filter(None, map(comparison.states.get, own)):
-        relation = state.relation_to(source.state)
-        if state.fingerprint.is_empty or relation is Relation.UNRELATED:
-            return Reason.NEW_INSTALLATION
-        if relation.contains:
-            return Reason.ROTATION
-    return Reason.UNKNOWN
 
 
 def _without_saved_keys(source: Reading, member: LocalMember, *, needs_key: bool) -> tuple[str, ...]:
@@ -155,11 +271,3 @@ def _without_saved_keys(source: Reading, member: LocalMember, *, needs_key: bool
     return (
         f"this host has another CA than the saved cluster, which locks out its nodes and users. To let them in, {remedy}",
     )
-
-
-def _is_replaced(saved: CompanionFile, paths: Iterable[str], files: HostFiles) -> bool:
-    present = b""
-    for path in paths:
-        with contextlib.suppress(OSError, ValueError):  # the preflight reports a missing file
-            present += files.read_bytes(path)
-    return has_other_keys(saved.content, present)

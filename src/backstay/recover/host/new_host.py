@@ -7,6 +7,7 @@ installs them. The manifests of the control plane wait in `aside`, like those of
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import ipaddress
 import os
 import shutil
@@ -24,6 +25,7 @@ from backstay.durable import Disk, make_parents, translated, write_durable
 from backstay.errors.suggest import ROUTINE, advice, fragment, suggest
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.host import Host, UnitState
+from backstay.host.bootstrap_guard_manifest import guarded_manifest
 from backstay.host.control_plane import ETCD, KUBELET, Supervisor
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
 from backstay.host.member.interface import Obstacle
@@ -73,10 +75,10 @@ class FilesOfNewHost(HostFiles):
     @property
     def reminders(self) -> tuple[str, ...]:
         """What a person must do after the recovery."""
-        return (
-            f"let the kubelet start at boot: `{suggest(ROUTINE, 'sudo systemctl enable kubelet')}`",
-            *(self.relocation.reminders if self.relocation is not None else ()),
-        )
+        reminders = list(self.relocation.reminders) if self.relocation is not None else []
+        if not any(file_status.glob(self.path("/etc/systemd/system"), f"*.wants/{KUBELET}*")):
+            reminders.insert(0, f"let the kubelet start at boot: `{suggest(ROUTINE, 'sudo systemctl enable kubelet')}`")
+        return tuple(reminders)
 
     def credentials(self, installed: Credentials) -> Credentials:
         """`installed`, with the paths at which the files can be read before they are installed."""
@@ -142,10 +144,36 @@ def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: 
     missing = _missing_addresses(host, etcd)
     relocation = find_relocation(host, etcd.name, missing[0]) if len(missing) == 1 and etcd.manifest else None
     if relocation is not None:
-        companions = relocate(companions, relocation, etcd, staged.host_path(etcd.found_in), now)
+        companions = _relocated(companions, relocation, etcd, staged.host_path(etcd.found_in), now)
         staged = write("relocated", companions)
     added = missing_certificate(staged, relocation.name if relocation else etcd.name, now)
     return write(FILES, list({file.listed.path: file for file in (*companions, *added)}.values()), relocation)
+
+
+def _relocated(
+    companions: Sequence[CompanionFile], relocation: Relocation, etcd: Installation, manifest: str, now: datetime
+) -> list[CompanionFile]:
+    """Return `companions` for this host. `manifest` is the path of the manifest of `etcd`. Raises `COMPANIONS_MISSING`."""
+    relocated = relocate({file.listed.path: file.content for file in companions}, relocation, now)
+    if relocated.unsigned:
+        raise errors.COMPANIONS_MISSING.error(
+            f"cannot issue a certificate for {relocation.address}, because the backup lacks the key of its CA",
+            where=relocated.unsigned[0],
+            next_step=advice(
+                "give this host the address {}; or install the files that `backstay restore "
+                "REPO --companions DIR` writes, with certificates from your CA",
+                relocation.old_address,
+            ),
+        )
+    contents = dict(relocated.files)
+    peer_urls = relocation.adapt(etcd.flags.get("initial-advertise-peer-urls", "")).split(",")
+    with contextlib.suppress(KeyError, ValueError):  # etcd ignores --initial-cluster once it has data
+        contents[manifest] = guarded_manifest(contents[manifest].decode(), relocation.name, peer_urls).encode()
+    return [_with_content(file, contents[file.listed.path]) for file in companions if file.listed.path in contents]
+
+
+def _with_content(file: CompanionFile, content: bytes) -> CompanionFile:
+    return CompanionFile(replace(file.listed, size=len(content), sha256=hashlib.sha256(content).hexdigest()), content)
 
 
 def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:

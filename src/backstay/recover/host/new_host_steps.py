@@ -5,6 +5,7 @@ from __future__ import annotations
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.host.member.kubelet import Kubelet
 from backstay.recover.host import control_plane, new_host
+from backstay.recover.host.bootstrap_guard import discard_original
 from backstay.recover.step_context import Result, Work
 
 
@@ -34,7 +35,8 @@ def uninstall_files(work: Work[new_host.InstallingPlan]) -> None:
     remove_staging(work)
     if work.pki.has_begun:
         control_plane.stop_again(work)
-    work.pki.uninstall(work.clock)
     if work.journal.has_begun("files"):
         new_host.uninstall(work.plan, work.plan.files, work.journal.path.parent, work.disk)
         control_plane.remove_empty(work.plan.aside)
+    discard_original(work.journal.path.parent, work.pki, work.disk)
+    work.pki.uninstall(work.clock)

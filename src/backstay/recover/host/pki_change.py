@@ -1,9 +1,8 @@
-"""Computes the files with which a host belongs to the CAs of a backup again. Pure.
+"""Computes the files with which a host belongs to the CAs of a backup again, including etcd's CA. Pure.
 
-The CAs and the key for tokens come from the backup. A certificate or a kubeconfig does too, if it still fits. But a backup has
-those of one host, as they were then. So any other one keeps its key and its names, and is signed anew by the saved CA.
-
-In Kubernetes, etcd keeps its own CA. No node depends on it, and the members go on trusting each other.
+The CAs and the service account signing key come from the backup. So does a certificate or kubeconfig that is still valid for this
+host. Any other certificate keeps the host's private key, and is re-issued by the saved CA with the saved subject and with both the
+saved and the new names.
 """
 
 from __future__ import annotations
@@ -12,22 +11,22 @@ import base64
 import binascii
 import contextlib
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
+from functools import partial
 from typing import NamedTuple
 
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives import serialization
 from cryptography.x509.oid import NameOID
 
 from backstay.backups.companions.paths import SERVICE_ACCOUNT_KEYS, has_cluster_keys
 from backstay.backups.companions.places import keys_of
 from backstay.cluster.certificates import generate
+from backstay.recover.host.changed_files import Files
+from backstay.recover.host.relocation import Relocation, alternative_names, reissue
 from backstay.recover.sources.authority import CERTIFICATE, certificates_in
-
-Files = Mapping[str, bytes]
-"""Contents by their paths on the host."""
 
 _KEY = re.compile(rb"-----BEGIN [A-Z ]*KEY-----.+?-----END [A-Z ]*KEY-----", re.DOTALL)
 _EMBEDDED = re.compile(rb"""((?:certificate-authority|client-certificate)-data["']?:\s*["']?)([A-Za-z0-9+/=]+)""")
@@ -60,16 +59,14 @@ class _CannotFollow(Exception):
         self.authority = authority
 
 
-def change_to_saved(saved: Files, present: Files, now: datetime) -> PkiChange:
+def change_to_saved(saved: Files, present: Files, now: datetime, relocation: Relocation | None = None) -> PkiChange:
     """What must change in the `present` files. A CA changes with all its certificates, or not at all."""
-    replaced = list(_replaced_authorities(saved, present))
-    wanted = [one.present for one in replaced if not is_internal(one.path, saved)]
-    authorities = [one for one in replaced if one.present in wanted]  # etcd may share the CA of the cluster
+    authorities = list(_replaced_authorities(saved, present))
     left = [one.path for one in authorities if one.saved.not_valid_after_utc <= now]
     while True:
         try:
             changing = [one for one in authorities if one.path not in left]
-            files = {**_Signer(changing, saved, present, now).files(), **_token_keys(saved, present)}
+            files = {**_Signer(changing, saved, present, now, relocation).files(), **_token_keys(saved, present)}
         except _CannotFollow as problem:
             left += [one.path for one in authorities if one.present == problem.authority.present]
             continue
@@ -97,7 +94,15 @@ def public_key_path(token_key: str) -> str:
 class _Signer:
     """Moves the `present` files to these `authorities`."""
 
-    def __init__(self, authorities: Sequence[_Authority], saved: Files, present: Files, now: datetime) -> None:
+    def __init__(
+        self,
+        authorities: Sequence[_Authority],
+        saved: Files,
+        present: Files,
+        now: datetime,
+        relocation: Relocation | None,
+    ) -> None:
+        self._relocation = relocation
         self._authorities = authorities
         self._saved = saved
         self._present = present
@@ -125,7 +130,7 @@ class _Signer:
         """The new content of `path`, and of its key if that changes too. Empty if it has nothing of a replaced CA."""
         content = self._present[path]
         try:
-            signed = self._signed(content)
+            signed = self._signed(content, _leaf_of(self._saved.get(path, b"")))
         except _CannotFollow:
             if saved := self._saved_instead(path, valid_until=self._now):
                 return saved
@@ -134,22 +139,45 @@ class _Signer:
             return {}
         return self._saved_instead(path, valid_until=self._now + _LEAST_VALIDITY) or {path: signed}
 
-    def _signed(self, content: bytes) -> bytes:
+    def _signed(self, content: bytes, saved: x509.Certificate | None) -> bytes:
+        """Return `content` with the saved CAs and re-issued certificates. `saved` is the certificate saved at the same path."""
+        signed_block = partial(self._signed_block, saved)
+
         def embedded(found: re.Match[bytes]) -> bytes:
             pem = _decoded(found[2])
-            signed = CERTIFICATE.sub(self._signed_block, pem)
+            signed = CERTIFICATE.sub(signed_block, pem)
             return found[0] if signed == pem else found[1] + base64.b64encode(signed)
 
-        return _EMBEDDED.sub(embedded, CERTIFICATE.sub(self._signed_block, content))
+        return _EMBEDDED.sub(embedded, CERTIFICATE.sub(signed_block, content))
 
-    def _signed_block(self, found: re.Match[bytes]) -> bytes:
+    def _signed_block(self, saved: x509.Certificate | None, found: re.Match[bytes]) -> bytes:
         for certificate in certificates_in(found[0]):
             for authority in self._authorities:
                 if any(certificate.public_key() == one.public_key() for one in authority.present):
                     return authority.content.strip()
                 if any(generate.is_issued_by(certificate, one) for one in authority.present):
-                    return generate.certificate_pem(_sign_again(certificate, authority)).strip()
+                    return generate.certificate_pem(self._reissue(certificate, saved, authority)).strip()
         return found[0]
+
+    def _reissue(
+        self, present: x509.Certificate, saved: x509.Certificate | None, authority: _Authority
+    ) -> x509.Certificate:
+        if not authority.key:
+            raise _CannotFollow(authority)
+        subject = present.subject
+        names = alternative_names(present)
+        # The restored role bindings refer to the saved users and groups. A kubelet must remain its own node.
+        if saved is not None and not generate.is_authority(present) and not _is_of_node(present):
+            subject = self._relocation.subject(saved.subject) if self._relocation else saved.subject
+            names = [*alternative_names(saved), *names]
+        return reissue(
+            present,
+            generate.Issuer(authority.saved, generate.read_key(authority.key)),
+            subject=subject,
+            names=names,
+            key=present.public_key(),
+            validity=generate.Validity(present.not_valid_before_utc, present.not_valid_after_utc),
+        )
 
     def _saved_instead(self, path: str, *, valid_until: datetime) -> Files:
         """The saved file with its key, if it has the same purpose and all the names of the present one; else nothing."""
@@ -161,7 +189,7 @@ class _Signer:
             return {}
         if not any(generate.is_issued_by(old, authority.saved) for authority in self._authorities):
             return {}
-        if _common_names(old) != _common_names(new) or not _alternative_names(new) <= _alternative_names(old):
+        if _common_names(old) != _common_names(new) or not set(alternative_names(new)) <= set(alternative_names(old)):
             return {}
         if _SERVER.findall(saved) != _SERVER.findall(present):
             return {}
@@ -194,28 +222,6 @@ def _token_keys(saved: Files, present: Files) -> Files:
     return files
 
 
-def _sign_again(certificate: x509.Certificate, authority: _Authority) -> x509.Certificate:
-    if not authority.key:
-        raise _CannotFollow(authority)
-    builder = x509.CertificateBuilder(
-        issuer_name=authority.saved.subject,
-        subject_name=certificate.subject,
-        public_key=certificate.public_key(),
-        serial_number=x509.random_serial_number(),
-        not_valid_before=certificate.not_valid_before_utc,
-        not_valid_after=certificate.not_valid_after_utc,
-    )
-    for extension in certificate.extensions:
-        if not isinstance(extension.value, x509.AuthorityKeyIdentifier):
-            builder = builder.add_extension(extension.value, extension.critical)
-    with contextlib.suppress(x509.ExtensionNotFound):
-        identifier = authority.saved.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
-        builder = builder.add_extension(
-            x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier), False
-        )
-    return builder.sign(generate.read_key(authority.key), hashes.SHA256())
-
-
 def _leaf_of(content: bytes) -> x509.Certificate | None:
     """The first certificate in a file or a kubeconfig that is not a CA."""
     pems = b"\n".join((content, *(_decoded(data) for _, data in _EMBEDDED.findall(content))))
@@ -234,11 +240,8 @@ def _common_names(certificate: x509.Certificate) -> list[x509.NameAttribute[str 
     return certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
 
 
-def _alternative_names(certificate: x509.Certificate) -> set[x509.GeneralName]:
-    try:
-        return set(certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
-    except x509.ExtensionNotFound:
-        return set()
+def _is_of_node(certificate: x509.Certificate) -> bool:
+    return any(str(name.value).startswith("system:node:") for name in _common_names(certificate))
 
 
 def _is_key_of(content: bytes, certificate: x509.Certificate) -> bool:

@@ -29,6 +29,8 @@ class PkiAction(StrEnum):
     """The saved keys wait beside the journal, and `doctor` reminds of them."""
     KEEP_ROTATED = "keep-rotated"
     """The same cluster has got other keys since, so nobody is locked out."""
+    ASK = "ask"
+    """The operator has not decided yet. Such a plan is shown, but never carried out."""
 
     @property
     def stores_keys(self) -> bool:

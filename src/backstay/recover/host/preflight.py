@@ -220,9 +220,10 @@ def _dangerous_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
 def _dangerous_flags(etcd: Installation) -> Iterator[Obstacle]:
     """A flag that some guides recommend when the quorum is lost, and that people forget to remove."""
     if etcd_flags.is_on(etcd.flags, "force-new-cluster"):
+        place = "the command line that starts etcd" if etcd.start_command else etcd.found_in
         yield Obstacle(
             why="etcd runs with --force-new-cluster: each start removes all other members, and loses writes that only they have",
-            remedy=f"remove --force-new-cluster from {etcd.found_in}",
+            remedy=f"remove --force-new-cluster from {place}",
         )
 
 

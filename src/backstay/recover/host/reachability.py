@@ -56,7 +56,7 @@ class PeerSettings:
 
 
 def read_peer_settings(etcd: Installation, host: Host, new_files: HostFiles | None = None) -> PeerSettings:
-    """The settings of this host's `etcd`. `new_files` are the files that a new host is about to get."""
+    """The settings of this host's `etcd`. `new_files` are the files that the host is about to get."""
     files = new_files or HostFiles(host.root)
 
     def certificates(flag: str) -> str:

@@ -1,40 +1,43 @@
-"""Adapts the saved files of a control-plane host to a machine with another address and name.
+"""Adapts the saved files of a control-plane host to a host with another name or address: a new machine, or a reinstalled host.
 
-The manifests keep all their settings, because kubeadm's phases would drop those that were added by hand, such as the encryption of
-Secrets. Each certificate that names the old address is issued again by the saved CA, with a new key.
+The manifests keep all their settings, because kubeadm's phases would drop settings that were added manually, such as the
+encryption of Secrets. Each certificate that contains the old address is re-issued by the saved CA, with a new private key.
 """
 
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import ipaddress
-import os
 import re
 import socket
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable
+from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric.types import CertificatePublicKeyTypes
 from cryptography.x509.oid import NameOID
 
-from backstay import errors
-from backstay.backups.companions.paths import ENCRYPTION, KUBECONFIG, PKI
+from backstay.backups.companions.paths import OTHER, has_encryption_keys
 from backstay.backups.companions.places import keys_of
 from backstay.cluster.certificates import generate
-from backstay.cluster.certificates.layout import CertificateKind
-from backstay.errors.suggest import ROUTINE, advice, suggest
+from backstay.errors.suggest import ROUTINE, suggest
 from backstay.host import Host
 from backstay.host.api_server_readiness import DEFAULT_PORT
-from backstay.host.bootstrap_guard_manifest import guarded_manifest
-from backstay.host.discovery import HostFiles, Installation
-from backstay.repository.points.companions import CompanionFile
+from backstay.host.control_plane import API_SERVER, ETCD
+from backstay.host.discovery import HostFiles
+from backstay.host.discovery.urls import host_of
+from backstay.recover.host.changed_files import Files
+from backstay.recover.host.manifest_flags import control_plane_manifests
 
 _VALID = timedelta(days=365)
 _OF_KUBELET = "/var/lib/kubelet/pki/"
 """The certificates in this directory name the old node. `kubelet_certificate` and the kubelet make new ones."""
 _BEFORE_NAME = r"(--name=|--hostname-override=|system:node:)"
+_TOKEN_FLAG = r"--(?:service-account-issuer|api-audiences)=\S*"
+"""Existing tokens contain these values, so they must not change even if they contain the old address."""
 _API_SERVER = re.compile(rf"(server: https://)(?!127\.)(?:[\d.]+|\[[\da-f:]+\])(?=:{DEFAULT_PORT}\b)")
 
 
@@ -64,8 +67,26 @@ class Relocation:
 
     def adapt(self, text: str) -> str:
         """`text` with the address and the name of this host."""
-        text = re.sub(rf"(?<![\w.]){re.escape(self.old_address)}(?!\w|\.\d)", self.address, text)
+        address = rf"({_TOKEN_FLAG})|(?<![\w.]){re.escape(self.old_address)}(?!\w|\.\d)"
+        text = re.sub(address, lambda found: found[1] or self.address, text)
         return re.sub(rf"{_BEFORE_NAME}{re.escape(self.old_name)}(?![\w.-])", lambda found: found[1] + self.name, text)
+
+    def subject(self, saved: x509.Name) -> x509.Name:
+        """Return the subject of a saved certificate with the node name of this host."""
+        attributes = []
+        for attribute in saved:
+            value = attribute.value
+            if attribute.oid == NameOID.COMMON_NAME:
+                value = self.name if value == self.old_name else self.adapt(str(value))
+            attributes.append(x509.NameAttribute(attribute.oid, value))
+        return x509.Name(attributes)
+
+
+class RelocatedFiles(NamedTuple):
+    """The saved files for this host. The `unsigned` certificates still have only the old address: a private key is missing."""
+
+    files: Files
+    unsigned: tuple[str, ...] = ()
 
 
 def find_relocation(host: Host, old_name: str, old_address: str) -> Relocation | None:
@@ -83,6 +104,30 @@ def find_relocation(host: Host, old_name: str, old_address: str) -> Relocation |
     return Relocation(old_name=old_name, old_address=old_address, name=node_name(host), address=usable.pop())
 
 
+def relocation_between(saved: Files, present: Files, host: Host) -> Relocation | None:
+    """Return the relocation from the `saved` manifests to those of a reinstalled host; None if it is the same node."""
+    old_name, old_address = _node_in(saved)
+    name, address = _node_in(present)
+    name = name or node_name(host)
+    if not (old_name and old_address and address) or (old_name, old_address) == (name, address):
+        return None
+    return Relocation(old_name=old_name, old_address=old_address, name=name, address=address)
+
+
+def _node_in(files: Files) -> tuple[str, str]:
+    """Return the node name and IP address in the manifests among `files`. Each is empty if it is unknown."""
+    manifests = control_plane_manifests(files)
+    etcd = manifests.get(ETCD)
+    addresses = [host_of(etcd.value("initial-advertise-peer-urls").partition(",")[0])] if etcd else []
+    if API_SERVER in manifests:
+        addresses.append(manifests[API_SERVER].value("advertise-address"))
+    name = etcd.value("name") if etcd else ""
+    for address in addresses:
+        with contextlib.suppress(ValueError):
+            return name, str(ipaddress.ip_address(address))
+    return name, ""
+
+
 def node_name(host: Host) -> str:
     """The name under which the kubelet registers this host."""
     with contextlib.suppress(OSError, ValueError):
@@ -91,85 +136,84 @@ def node_name(host: Host) -> str:
     return socket.gethostname().lower()
 
 
-def relocate(
-    companions: Sequence[CompanionFile], relocation: Relocation, etcd: Installation, manifest: str, now: datetime
-) -> list[CompanionFile]:
-    """`companions` for this host. `manifest` is the path of the manifest of `etcd`. Raises `COMPANIONS_MISSING`."""
-    kept = [file for file in companions if not file.listed.path.startswith(_OF_KUBELET)]
-    contents = {file.listed.path: _adapted(file, relocation) for file in kept}
-    peer_urls = relocation.adapt(etcd.flags.get("initial-advertise-peer-urls", "")).split(",")
-    with contextlib.suppress(KeyError, ValueError):  # etcd ignores --initial-cluster once it has data
-        contents[manifest] = guarded_manifest(contents[manifest].decode(), relocation.name, peer_urls).encode()
-    contents |= dict(_new_certificates(contents, relocation, now))
-    return [_with_content(file, contents[file.listed.path]) for file in kept]
-
-
-def _adapted(file: CompanionFile, relocation: Relocation) -> bytes:
-    if file.listed.kind in (PKI, ENCRYPTION):
-        return file.content
-    saved = file.content.decode(errors="surrogateescape")
-    text = relocation.adapt(saved)
-    if file.listed.kind == KUBECONFIG:  # the address may be that of another lost host
-        host = f"[{relocation.address}]" if ":" in relocation.address else relocation.address
-        text = _API_SERVER.sub(lambda found: found[1] + host, text)
-    return text.encode(errors="surrogateescape")
-
-
-def _new_certificates(
-    contents: Mapping[str, bytes], relocation: Relocation, now: datetime
-) -> Iterator[tuple[str, bytes]]:
+def relocate(saved: Files, relocation: Relocation, now: datetime) -> RelocatedFiles:
+    """Return the `saved` files with the name and address of this host."""
+    files = {path: _adapted(content, relocation) for path, content in saved.items() if not path.startswith(_OF_KUBELET)}
     certificates = {}
-    for path, content in contents.items():
+    for path, content in files.items():
         with contextlib.suppress(ValueError):
             certificates[path] = x509.load_pem_x509_certificate(content)
-    keys = {path: key for path in certificates for key in keys_of(path) if key in contents}
+    keys = {path: key for path in certificates for key in keys_of(path) if key in files}
+    old_address = x509.IPAddress(ipaddress.ip_address(relocation.old_address))
+    address = x509.IPAddress(ipaddress.ip_address(relocation.address))
+    unsigned = []
     for path, old in certificates.items():
-        names = _names_in(old)
-        if relocation.old_address not in names or relocation.address in names or generate.is_authority(old):
+        names = alternative_names(old)
+        if old_address not in names or address in names or generate.is_authority(old):
             continue
-        authority = next(
-            (other for other in keys if other != path and generate.is_issued_by(old, certificates[other])), None
-        )
-        if authority is None or path not in keys:
-            raise errors.COMPANIONS_MISSING.error(
-                f"cannot issue a certificate for {relocation.address}, because the backup lacks the key of its CA",
-                where=path,
-                next_step=advice(
-                    "give this host the address {}; or install the files that `backstay restore "
-                    "REPO --companions DIR` writes, with certificates from your CA",
-                    relocation.old_address,
-                ),
-            )
-        issuer = generate.Issuer(certificates[authority], generate.read_key(contents[keys[authority]]))
+        issuers = [other for other in keys if other != path and generate.is_issued_by(old, certificates[other])]
+        if not issuers or path not in keys:
+            unsigned.append(path)
+            continue
         key = generate.new_key(generate.Algorithm.RSA_2048)
-        validity = generate.Validity(now - generate.BACKDATED, now + _VALID)
-        # The old address stays, because it may be that of the whole control plane.
-        hosts = tuple(dict.fromkeys((relocation.name, relocation.address, *names)))
-        new = generate.issue(_kind_of(old, relocation), key, hosts, validity, issuer, os.urandom)
-        yield path, generate.certificate_pem(new)
-        yield keys[path], generate.key_pem(key)
+        new = reissue(
+            old,
+            generate.Issuer(certificates[issuers[0]], generate.read_key(files[keys[issuers[0]]])),
+            subject=relocation.subject(old.subject),
+            # The old address stays, because it may be the endpoint of the whole control plane.
+            names=(x509.DNSName(relocation.name), address, *names),
+            key=key.public_key(),
+            validity=generate.Validity(now - generate.BACKDATED, now + _VALID),
+        )
+        files[path] = generate.certificate_pem(new)
+        files[keys[path]] = generate.key_pem(key)
+    return RelocatedFiles(files, tuple(unsigned))
 
 
-def _names_in(certificate: x509.Certificate) -> list[str]:
+def reissue(
+    template: x509.Certificate,
+    issuer: generate.Issuer,
+    *,
+    subject: x509.Name,
+    names: Iterable[x509.GeneralName],
+    key: CertificatePublicKeyTypes,
+    validity: generate.Validity,
+) -> x509.Certificate:
+    """Return a certificate from `issuer` with the key usages of `template`."""
+    builder = x509.CertificateBuilder(
+        issuer_name=issuer.certificate.subject,
+        subject_name=subject,
+        public_key=key,
+        serial_number=x509.random_serial_number(),
+        not_valid_before=validity.begin,
+        not_valid_after=validity.end,
+    )
+    replaced = (x509.AuthorityKeyIdentifier, x509.SubjectKeyIdentifier, x509.SubjectAlternativeName)
+    for extension in template.extensions:
+        if not isinstance(extension.value, replaced):
+            builder = builder.add_extension(extension.value, extension.critical)
+    builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
+    if unique := list(dict.fromkeys(names)):
+        builder = builder.add_extension(x509.SubjectAlternativeName(unique), critical=False)
+    with contextlib.suppress(x509.ExtensionNotFound):
+        identifier = issuer.certificate.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+        authority = x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier)
+        builder = builder.add_extension(authority, critical=False)
+    return builder.sign(issuer.key, hashes.SHA256())
+
+
+def alternative_names(certificate: x509.Certificate) -> list[x509.GeneralName]:
+    """Return the subject alternative names of `certificate`."""
     try:
-        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        return list(certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
     except x509.ExtensionNotFound:
         return []
-    return [*names.get_values_for_type(x509.DNSName), *map(str, names.get_values_for_type(x509.IPAddress))]
 
 
-def _kind_of(old: x509.Certificate, relocation: Relocation) -> CertificateKind:
-    subject = {part.oid: str(part.value) for part in old.subject}
-    common_name = subject.get(NameOID.COMMON_NAME, "")
-    return CertificateKind(
-        name="",
-        place="",
-        purpose="",
-        common_name=relocation.name if common_name == relocation.old_name else common_name,
-        organization=subject.get(NameOID.ORGANIZATION_NAME, ""),
-        for_servers=True,
-    )
-
-
-def _with_content(file: CompanionFile, content: bytes) -> CompanionFile:
-    return CompanionFile(replace(file.listed, size=len(content), sha256=hashlib.sha256(content).hexdigest()), content)
+def _adapted(content: bytes, relocation: Relocation) -> bytes:
+    if content.lstrip().startswith(b"-----BEGIN") or has_encryption_keys(OTHER, content):
+        return content
+    text = relocation.adapt(content.decode(errors="surrogateescape"))
+    host = f"[{relocation.address}]" if ":" in relocation.address else relocation.address
+    text = _API_SERVER.sub(lambda found: found[1] + host, text)  # a kubeconfig may point to another lost host
+    return text.encode(errors="surrogateescape")

@@ -1,26 +1,27 @@
-"""The CAs and keys of a recovered cluster, on a host that has others. They wait beside the journal of the recovery.
+"""The saved control plane of a recovered cluster, on a host that has other CAs. Its files are stored beside the journal.
 
     pki/saved/           the files of the backup, so that no later step needs a repository or an identity
+    pki/etcd-urls        the client URLs of the recovered cluster's members
     pki/host-keys        a hash of the keys that the host had then
     pki/change/before/   each file that is replaced, and its key; the directory `change` appears before any of them changes
-    pki/change/after/    its new content
+    pki/change/after/    the new content of each file that is replaced or added
     pki/change/renewed/  what a rollback has found there instead, such as a renewed certificate
     pki/done             the programs run with the saved keys
     pki/rolled-back/     the recovery was undone
 
-Each file is replaced by one rename, and none is deleted. So an interrupted change can be finished or undone from any state.
+Each file is replaced by one rename, and both versions are kept, so an interrupted change can be finished or undone from any state.
 """
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import posixpath
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
+from typing import NamedTuple
 
-from backstay.backups.companions.paths import KUBECONFIG, PKI
 from backstay.backups.companions.places import keys_of
 from backstay.durable import Disk, durable_directory, make_directories, make_parents, rewrite, translated, write_durable
 from backstay.durable.state_directory import CLUSTER_JOURNALS, RECOVERY_JOURNALS
@@ -28,31 +29,68 @@ from backstay.host import Host
 from backstay.host.discovery import HostFiles
 from backstay.host.member.kubelet import Kubelet
 from backstay.recover import journal_lines
-from backstay.recover.host.pki_change import Files, PkiChange, change_to_saved
+from backstay.recover.host.changed_files import ChangedFiles, Files
+from backstay.recover.host.manifest_flags import manifest_directories, restore_flags
+from backstay.recover.host.pki_change import change_to_saved
+from backstay.recover.host.relocation import relocate, relocation_between
 from backstay.repository.points.companions import CompanionFile
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
 
 _ENDINGS = (".crt", ".key", ".pem", ".pub", ".conf", ".kubeconfig")
 _LARGEST_FILE = 1 << 20
 
 
-def pki_among(companions: Iterable[CompanionFile]) -> dict[str, bytes]:
-    """The keys, certificates and kubeconfigs among the files of a backup."""
-    kept = (file for file in companions if file.listed.kind in (PKI, KUBECONFIG) and not file.listed.link)
-    return {file.listed.path: file.content for file in kept}
+@dataclass(frozen=True, slots=True)
+class SavedControlPlane:
+    """The control-plane files of a backup, and the client URLs of the etcd members that are recovered with it."""
+
+    files: Files = field(repr=False)
+    etcd_urls: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, companions: Iterable[CompanionFile], etcd_urls: Iterable[str] = ()) -> SavedControlPlane:
+        """Select the regular files among `companions`, except for backstay's own configuration and credentials."""
+        own = f"{SYSTEM_CONFIGURATION.parent}/"
+        kept = (file for file in companions if not file.listed.link and not file.listed.path.startswith(own))
+        return cls({file.listed.path: file.content for file in kept}, tuple(etcd_urls))
 
 
-def change_on(host: Host, saved: Files, now: datetime) -> PkiChange:
-    """What would change on `host`. Changes nothing."""
-    return change_to_saved(saved, _present(host, saved), now)
+class ControlPlaneChange(NamedTuple):
+    """The new content of each file that changes on a host."""
+
+    files: Files
+    left: tuple[str, ...] = ()
+    """The CAs that cannot be replaced, because the backup does not contain their private keys or they have expired."""
+    omitted: tuple[str, ...] = ()
+    """A sentence for each set of saved flags that is not restored."""
+
+
+def change_on(host: Host, files: HostFiles, saved: SavedControlPlane, now: datetime) -> ControlPlaneChange:
+    """Compute what would change in the `files` of `host`. A host that already has the saved keys also keeps its flags."""
+    present = _present(files, saved.files)
+    pki = change_to_saved(saved.files, present, now)
+    if not pki.files:
+        return ControlPlaneChange({}, pki.left)
+    relocated = saved.files
+    if (relocation := relocation_between(saved.files, present, host)) is not None:
+        relocated = relocate(saved.files, relocation, now).files
+        pki = change_to_saved(relocated, present, now, relocation)
+    flags = restore_flags(relocated, present, files, saved.etcd_urls)
+    changed = {path: new for path, new in {**flags.files, **pki.files}.items() if new != present.get(path)}
+    return ControlPlaneChange(changed, pki.left, flags.omitted)
 
 
 class SavedPki:
-    """The saved keys of the recovery whose journal is in the directory `beside_journal`. Most recoveries have none."""
+    """The saved control plane of the recovery whose journal is in the directory `beside_journal`. Most recoveries have none.
 
-    def __init__(self, host: Host, beside_journal: Path, disk: Disk) -> None:
+    While the static pods are stopped, `files` must be the view that finds their manifests.
+    """
+
+    def __init__(self, host: Host, beside_journal: Path, disk: Disk, files: HostFiles | None = None) -> None:
         self._host = host
+        self._files = files or HostFiles(host.root)
         self._disk = disk
         self._directory = beside_journal / "pki"
         self._change = self._directory / "change"
@@ -63,30 +101,48 @@ class SavedPki:
         """Whether files of the host may have been replaced."""
         return file_status.is_dir(self._change) and not file_status.is_dir(self._rolled_back)
 
-    def read(self) -> dict[str, bytes]:
-        """The saved files."""
-        return _read_tree(self._directory / "saved")
+    def read(self) -> SavedControlPlane:
+        """Return the stored control plane. 0.10.0 stored neither manifests nor URLs."""
+        urls = self._directory / "etcd-urls"
+        listed = urls.read_text(encoding="utf-8").split() if file_status.exists(urls) else ()
+        return SavedControlPlane(_read_tree(self._directory / "saved"), tuple(listed))
 
-    def store(self, saved: Files) -> None:
+    def store(self, saved: SavedControlPlane) -> None:
         """Keep the `saved` files, unless an interrupted command has done so."""
         if file_status.exists(self._directory):
             return
         with translated(self._directory):
             make_directories(self._disk, self._directory.parent, journal_lines.MODE)
         with durable_directory(self._disk, self._directory) as temporary:
-            self._write_tree(temporary / "saved", saved)
-            write_durable(self._disk, temporary / "host-keys", _digest_of_keys(self._host, saved))
+            self._write_tree(temporary / "saved", saved.files)
+            write_durable(self._disk, temporary / "etcd-urls", "".join(f"{url}\n" for url in saved.etcd_urls).encode())
+            write_durable(self._disk, temporary / "host-keys", _digest_of_keys(self._files, saved.files))
+
+    def change(self, now: datetime) -> ControlPlaneChange:
+        """Compute what `install` would still change."""
+        return change_on(self._host, self._files, self.read(), now)
 
     def install(self, clock: Clock) -> None:
         """Replace the files of the host, if keys are stored, and let its kubelet read them. May run again."""
         if not file_status.is_dir(self._directory):
             return
         if not file_status.is_dir(self._change):
-            after = _with_private_keys(self._host, change_on(self._host, self.read(), clock.now()).files)
+            after = _with_private_keys(self._files, self.change(clock.now()).files)
             with translated(self._change), durable_directory(self._disk, self._change) as temporary:
-                self._write_tree(temporary / "before", {path: self._host.path(path).read_bytes() for path in after})
+                existing = (path for path in after if self._files.is_file(path))
+                self._write_tree(
+                    temporary / "before", {path: self._files.readable_path(path).read_bytes() for path in existing}
+                )
                 self._write_tree(temporary / "after", after)
-        self._put_in_place(_read_tree(self._change / "after"), clock)
+        self._put_in_place(self.installed_files(), clock)
+
+    def installed_files(self) -> Files:
+        """Return the files that `install` has written, unless they were rolled back."""
+        return _read_tree(self._change / "after") if self.has_begun else {}
+
+    def files_before(self, files: HostFiles) -> HostFiles:
+        """Return `files` as they will be after `uninstall`."""
+        return ChangedFiles(files, _read_tree(self._change / "before")) if self.has_begun else files
 
     def finish(self) -> None:
         """Record that no program runs with the replaced files."""
@@ -94,16 +150,21 @@ class SavedPki:
             rewrite(self._disk, self._directory / "done", b"", mode=0o600)
 
     def uninstall(self, clock: Clock) -> None:
-        """Put the replaced files back. The control plane must be stopped if the change `has_begun`. May run again."""
+        """Put the replaced files back, and remove the added ones. The control plane must be stopped. May run again."""
         if not file_status.is_dir(self._directory):
             return
         if self.has_begun:
             before = _read_tree(self._change / "before")
-            after = _read_tree(self._change / "after")
-            present = _read_files(self._host, before)
-            renewed = {path: now for path, now in present.items() if now not in (before[path], after[path])}
+            after = self.installed_files()
+            present = _read_files(self._files, after)
+            renewed = {path: now for path, now in present.items() if now not in (before.get(path), after[path])}
             for path, content in renewed.items():
                 rewrite(self._disk, HostFiles(self._change / "renewed").path(path), content, mode=0o600)
+            for path in present.keys() - before.keys():
+                added = self._files.readable_path(path)
+                with translated(added):
+                    added.unlink()
+                    self._disk.sync_directory(added.parent)
             self._put_in_place(before, clock)
         with translated(self._rolled_back):
             make_directories(self._disk, self._rolled_back, journal_lines.MODE)
@@ -114,13 +175,15 @@ class SavedPki:
             return False
         if self.has_begun:
             return True
-        saved = self.read()
-        is_unchanged = (self._directory / "host-keys").read_bytes() == _digest_of_keys(self._host, saved)
-        return is_unchanged and bool(change_on(self._host, saved, now).files)
+        saved = self.read().files
+        is_unchanged = (self._directory / "host-keys").read_bytes() == _digest_of_keys(self._files, saved)
+        return is_unchanged and bool(change_to_saved(saved, _present(self._files, saved), now).files)
 
     def _put_in_place(self, files: Files, clock: Clock) -> None:
-        for path, content in files.items():
-            rewrite(self._disk, self._host.path(path), content, mode=0o600)
+        manifests = manifest_directories(files)
+        # A running kubelet starts a pod as soon as its manifest changes, so the files that the pod reads come first.
+        for path in sorted(files, key=lambda path: posixpath.dirname(path) in manifests):
+            rewrite(self._disk, self._files.readable_path(path), files[path], mode=0o600)
         Kubelet(self._host, clock).forget_old_pods()
 
     def _write_tree(self, top: Path, files: Files) -> None:
@@ -145,35 +208,32 @@ def journal_directories(host: Host) -> Sequence[Path]:
     return sorted((path.parent for path in journals), key=lambda directory: directory.name, reverse=True)
 
 
-def _with_private_keys(host: Host, changed: Files) -> Files:
+def _with_private_keys(files: HostFiles, changed: Files) -> Files:
     """`changed`, and the keys that stay beside its certificates. A renewal replaces both, so a rollback needs both."""
     beside = (key for path in changed for key in keys_of(path))
-    return {**_read_files(host, beside), **changed}
+    return {**_read_files(files, beside), **changed}
 
 
-def _present(host: Host, saved: Files) -> dict[str, bytes]:
-    """The files of the host at the `saved` paths, and those beside them: a certificate may have another name now."""
+def _present(files: HostFiles, saved: Files) -> dict[str, bytes]:
+    """The files of the host at the `saved` paths, and those beside them: a certificate or manifest may have another name now."""
     paths = set(saved)
-    for directory in {posixpath.dirname(path) for path in saved}:
-        with contextlib.suppress(OSError):
-            beside = (
-                one
-                for one in host.path(directory).iterdir()
-                if one.suffix in _ENDINGS and not file_status.is_symlink(one)
-            )
-            paths.update(posixpath.join(directory, one.name) for one in beside)
-    return _read_files(host, paths)
+    for directory in {posixpath.dirname(path) for path in saved if path.endswith(_ENDINGS)}:
+        beside = (path for path in files.names(directory) if path.endswith(_ENDINGS))
+        paths.update(path for path in beside if not file_status.is_symlink(files.path(path)))
+    for directory in manifest_directories(saved):
+        paths.update(files.names(directory, "[!.]*"))
+    return _read_files(files, paths)
 
 
-def _read_files(host: Host, paths: Iterable[str]) -> dict[str, bytes]:
+def _read_files(files: HostFiles, paths: Iterable[str]) -> dict[str, bytes]:
     """Links may give a file several paths. It is read once, so that it gets only one new content."""
-    files: dict[Path, str] = {}
+    found: dict[Path, str] = {}
     for path in sorted(paths):
-        file = host.path(path)
+        file = files.readable_path(path)
         if file_status.is_file(file) and file.stat().st_size <= _LARGEST_FILE:
-            files.setdefault(file.resolve(), path)
-    with translated(host.root):
-        return {path: file.read_bytes() for file, path in files.items()}
+            found.setdefault(file.resolve(), path)
+    with translated(files.root):
+        return {path: file.read_bytes() for file, path in found.items()}
 
 
 def _read_tree(top: Path) -> dict[str, bytes]:
@@ -185,6 +245,6 @@ def _read_tree(top: Path) -> dict[str, bytes]:
         }
 
 
-def _digest_of_keys(host: Host, saved: Files) -> bytes:
-    keys = _read_files(host, (path for path in saved if path.endswith(("/ca.key", "/sa.key"))))
+def _digest_of_keys(files: HostFiles, saved: Files) -> bytes:
+    keys = _read_files(files, (path for path in saved if path.endswith(("/ca.key", "/sa.key"))))
     return hashlib.sha256(b"".join(keys.values())).hexdigest().encode()

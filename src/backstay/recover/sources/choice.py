@@ -264,6 +264,8 @@ def _lacks(
     """A sentence about each source that has, or may have, data which `chosen` lacks."""
     if chosen.local.reads_log_of(comparison.member.files):  # another host may have shown that this log contains them
         others = [other for other in others if other.shared_name not in elsewhere.contained]
+    if not comparison.is_fresh(chosen.candidate):
+        others = [other for other in others if not comparison.is_fresh(other)]
     lacks = _describe_lacks(comparison, others, chosen.state)
     if elsewhere.why_not_newest and chosen.local.files is not None:
         lacks.append(elsewhere.why_not_newest)

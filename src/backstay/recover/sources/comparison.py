@@ -20,6 +20,7 @@ from backstay.history.mass_deletion import may_have_mass_deletion, revision_befo
 from backstay.history.relation import Relation, differing_values
 from backstay.recover.earlier_recoveries import EarlierRecovery
 from backstay.recover.sources.candidate import Candidate, Kind
+from backstay.recover.sources.fresh_installation import is_fresh, may_be_fresh
 from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import LOCKED, Reader, Reading, caught
 from backstay.sources.stored import StoredSource
@@ -53,6 +54,7 @@ class SourceComparison:
         self._recoveries = list(recoveries)
         self._searched: set[Candidate] = set()
         self._rewound: set[Candidate] = set()
+        self._fresh: dict[Candidate, bool] = {}
         self.states: dict[Candidate, KnownState] = {}
         self.left_out: dict[Candidate, str] = {}
         """Why a source does not have the data of the cluster."""
@@ -155,6 +157,29 @@ class SourceComparison:
     def is_own(self, candidate: Candidate) -> bool:
         """Whether `candidate` is the data directory of this host's member."""
         return candidate.files is not None and candidate.files == self.member.files
+
+    def is_fresh(self, candidate: Candidate) -> bool:
+        """Check whether `candidate` is known to contain only what `kubeadm init` creates."""
+        state = self.states.get(candidate)
+        if state is None or not may_be_fresh(state.fingerprint):
+            return False
+        if candidate not in self._fresh:
+            answer = caught(lambda: is_fresh(self.reader.read(candidate).store))
+            if isinstance(answer, BackstayError):  # without an identity, only the fingerprint of a backup is known
+                own = (one for one in self.states if self.is_own(one) and one is not candidate and self.is_fresh(one))
+                answer = any(self.states[one].replaces(state, self.max_key_loss) for one in own)
+            self._fresh[candidate] = answer
+        return self._fresh[candidate]
+
+    def is_unused(self, candidate: Candidate) -> bool:
+        """Check whether `candidate` is known to be an empty or a freshly installed cluster."""
+        return candidate in self.states and (self.states[candidate].fingerprint.is_empty or self.is_fresh(candidate))
+
+    def has_new_cluster(self, saved: KnownState) -> bool:
+        """Check whether this host's member holds an unused cluster that does not continue the `saved` one."""
+        own = [one for one in self.reader.candidates if self.is_own(one)]
+        self.add(own)
+        return any(self.is_unused(one) and not self.states[one].relation_to(saved).contains for one in own)
 
     def is_locked(self, candidate: Candidate) -> bool:
         """Whether `candidate` needs a key that was not given."""

@@ -162,6 +162,7 @@ def _source(comparison: SourceComparison, candidate: Candidate, host: str) -> So
         is_archive=candidate.kind is Kind.ARCHIVE,
         is_set_aside=candidate.is_set_aside,
         is_last_resort=candidate.is_last_resort,
+        is_fresh=comparison.is_fresh(candidate),
     )
     is_own = comparison.is_own(candidate) and candidate not in comparison.reader.alternatives
     if candidate.files is None or not is_own or candidate in comparison.unreadable:

@@ -5,24 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from backstay.host import Host
-from backstay.host.control_plane import API_SERVER, ETCD, Component, Supervisor
-from backstay.host.discovery import EtcdHost, HostFiles
-from backstay.host.member.find import Members, find_components
+from backstay.host.control_plane import API_SERVER, Component, Supervisor
+from backstay.host.discovery import FilesOfStoppedHost, HostFiles
+from backstay.host.member.find import Members
 from backstay.host.member.interface import HostMember
 from backstay.host.member.static_pod import GRACE_SECONDS
 from backstay.recover.host.control_plane import remove_empty, wait_for_api_server
-from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.facts import find_api_server
 from backstay.recover.step_context import Deadlines
 from backstay.remote.session import Session
-
-
-def find_api_components(host: Host, discovery: EtcdHost) -> tuple[Component, ...]:
-    """The API server and the controllers, in the order in which they stop."""
-    etcd = external_etcd(discovery)
-    found = find_components(host, discovery, etcd) if etcd is not None else ()
-    return tuple(component for component in found if component.name != ETCD)
 
 
 class ApiServerHost:
@@ -34,7 +25,15 @@ class ApiServerHost:
             part for part in components if part.supervisor is Supervisor.STATIC_POD or part.was_running
         )
         pods = [Path(part.place) for part in components if part.supervisor is Supervisor.STATIC_POD]
+        self._manifests = pods[0].parent if pods else None
         self._aside = pods[0].parent.with_name(f"backstay-recover-{plan_id}") if pods else None
+
+    @property
+    def files(self) -> HostFiles:
+        """The files of the host, including the manifests that `stop` has moved away."""
+        if self._manifests is None or self._aside is None:
+            return HostFiles(self._session.host.root)
+        return FilesOfStoppedHost(self._session.host.root, self._manifests, self._aside)
 
     def require_restartable(self) -> None:
         """Raises `START_PREVENTED`."""

@@ -20,9 +20,11 @@ from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import OWN, Command, advice, options, suggest
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.bootstrap.survivors import Survivor
+from backstay.recover.host.client_access import NOT_CHECKED
 from backstay.recover.host.encryption_keys import KeyPlan, unreadable_problem
 from backstay.recover.host.plan import ID_FORMAT, PkiAction
 from backstay.recover.host.reachability import refuse_unreachable
+from backstay.recover.host.saved_pki import SavedControlPlane
 from backstay.recover.rollback import RollbackLoss, refuse_emptying
 from backstay.recover.states import Event, State
 from backstay.recover.votes import seconds_of
@@ -43,7 +45,7 @@ from backstay.remote.recovery.journal import (
 )
 from backstay.remote.recovery.new_backups import back_up_hosts, start_new_backups
 from backstay.remote.recovery.observer import observe_members
-from backstay.remote.recovery.pki import install_pki, store_pki
+from backstay.remote.recovery.pki import check_hosts, store_pki
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost
 from backstay.remote.recovery.preview import read_files
 from backstay.remote.recovery.request import Request
@@ -181,10 +183,10 @@ class Driver:
         """Whether the `plan_to_roll_back` also takes the saved keys away."""
         return any(self._hosts.run(lambda host: host.call(steps.has_restored_pki), self._progress).values())
 
-    def send_keys(self, plan: ClusterPlan, keys: Mapping[str, KeyPlan], saved_pki: Mapping[str, bytes]) -> None:
+    def send_keys(self, plan: ClusterPlan, keys: Mapping[str, KeyPlan], saved_pki: SavedControlPlane | None) -> None:
         """Give the hosts the EncryptionConfigurations and the saved CAs that the new `plan` needs."""
         self._hosts.run(lambda host: host.call(store_keys, plan.id, keys[host.name]), keys)
-        if saved_pki:
+        if saved_pki is not None:
             installed = [part.host for part in plan.hosts if not part.is_new]
             self._hosts.run(lambda host: host.call(store_pki, plan.id, saved_pki), installed)
 
@@ -228,8 +230,13 @@ class Driver:
         assert plan is not None
         with self._interruptible():
             backups, notes = ([], [_HAD_ENDED]) if self._had_ended else self._close(plan)
-            problem = self._next_problem(plan) or unreadable_problem(plan.unreadable)
-        return replace(report, backups=tuple(backups), notes=tuple(notes), problem=problem)
+            has_saved_files = plan.pki is PkiAction.RESTORE or any(part.is_new for part in plan.doing(Action.BOOTSTRAP))
+            access = check_hosts(self._hosts, self._request, self._parts) if has_saved_files else NOT_CHECKED
+            problem = access.problem or self._next_problem(plan, access.unrouted) or unreadable_problem(plan.unreadable)
+        recovered = report.recovered
+        if recovered is not None:
+            recovered = replace(recovered, omissions=(*recovered.omissions, *access.redirects))
+        return replace(report, recovered=recovered, backups=tuple(backups), notes=tuple(notes), problem=problem)
 
     def _run_steps(self, plan: ClusterPlan, first: str) -> ClusterReport:
         with self._interruptible():
@@ -298,11 +305,11 @@ class Driver:
         has_served = any(one.has_begun and one.own.action is Action.JOIN for one in self._progress.values())
         return self._state is State.ROLLING_BACK or not has_served
 
-    def _next_problem(self, plan: ClusterPlan) -> str:
+    def _next_problem(self, plan: ClusterPlan, unrouted: str) -> str:
         """What is still wrong with the cluster after the recovery; "" if the verdict is "healthy"."""
         self._announce("checking the cluster")
         machines = () if self._hosts.statefulset else self._parts
-        of_kubectl = self._hosts.run(lambda host: host.call(wait_for_kubectl, self._request.public), machines)
+        of_kubectl = self._hosts.run(lambda host: host.call(wait_for_kubectl, self._request.public, unrouted), machines)
         state = observe_members(self._hosts, self._request.public).state
         if any(member.status is Status.RUNS for member in state.members):  # the new backup may keep it busy
             state = observe_members(self._hosts, self._request.public).state
@@ -318,9 +325,9 @@ class Driver:
             self._refuse_second_bootstrap()
             self._announce("stopping all hosts")
             votes = self._stop_members()
-            self._hosts.run(lambda host: host.call(install_keys), self._parts)
             if plan.pki is PkiAction.RESTORE:
-                self._hosts.run(lambda host: host.call(install_pki), self._parts)
+                self._hosts.run(lambda host: host.call(steps.install_pki), self._parts)
+            self._hosts.run(lambda host: host.call(install_keys), self._parts)
         self._announce(f"{founder} creates the new cluster")
         seen = tuple(vote for name, vote in votes.items() if name != founder)
         request = self._request if plan.source.needs_secrets else self._request.public

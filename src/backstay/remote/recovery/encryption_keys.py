@@ -8,12 +8,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from backstay.backups.companions.host_keys import HostKeys
+from backstay.backups.companions.host_keys import HostKeys, read_host_keys
 from backstay.durable import make_directories, translated
 from backstay.host.discovery import HostFiles
 from backstay.recover import journal_lines
 from backstay.recover.host.encryption_keys import KeyPlan, stage_keys
+from backstay.recover.host.facts import files_of
 from backstay.recover.host.new_host import FILES, HostFile, install_file, uninstall_file
+from backstay.recover.host.saved_pki import SavedPki
 from backstay.recover.rollback_keys import RollbackKeyFile
 from backstay.remote.lock import DIRECTORY
 from backstay.remote.recovery.journal import current_journal
@@ -51,8 +53,12 @@ def uninstall_keys(session: Session) -> None:
 
 def read_rollback_keys(session: Session, request: Request) -> HostKeys | None:
     """Like `read_keys`, as they will be after a rollback."""
-    present = read_keys(session, request)
-    return present and _rollback_file(session).read(present)
+    here = this_host(session, request)
+    if not here.has_api_server():
+        return None
+    pki = SavedPki(session.host, current_journal(session).path.parent, session.disk)
+    before = read_host_keys(pki.files_before(files_of(session.host, here.recovery.stopped())), here.discover())
+    return before and _rollback_file(session).read(before)
 
 
 def plan_rollback_keys(session: Session, request: Request, hosts: Mapping[str, HostKeys]) -> dict[str, KeyPlan] | None:

@@ -125,9 +125,9 @@ def find_refusal(session: Session, request: Request) -> str:
     return why_api_server_unready(this_host(session, request).facts(), session.host, session.clock)
 
 
-def wait_for_kubectl(session: Session, request: Request) -> str:
-    """After a recovery: why kubectl does not work on this host."""
-    return this_host(session, request).wait_for_kubectl()
+def wait_for_kubectl(session: Session, request: Request, unrouted: str) -> str:
+    """After a recovery: why kubectl does not work on this host, unless it uses the address `unrouted`."""
+    return replace(this_host(session, request), unrouted=unrouted).wait_for_kubectl()
 
 
 def is_serving(session: Session, request: Request, seconds: float) -> bool:

@@ -15,12 +15,12 @@ from backstay.host.control_plane import Component
 from backstay.host.discovery import discover
 from backstay.recover import journal as host_journals
 from backstay.recover import journal_lines
+from backstay.recover.host.facts import find_api_components
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.journal_lines import Journal
 from backstay.recover.states import TRANSITIONS, Event, State, Task
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import DIRECTORY
-from backstay.remote.recovery.api_servers import find_api_components
 from backstay.remote.recovery.plan import Action, ClusterPlan, PlannedHost
 from backstay.remote.session import Session
 from backstay.runtime import file_status

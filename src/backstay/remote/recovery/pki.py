@@ -2,27 +2,62 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
 
 from backstay import errors
+from backstay.backups.companions.collect import collect
+from backstay.backups.companions.host_keys import HostKeys, read_host_keys
+from backstay.backups.companions.places import layout_of
+from backstay.host.discovery import HostFiles
 from backstay.recover.bootstrap.old_cluster import stored
+from backstay.recover.host.changed_files import ChangedFiles
+from backstay.recover.host.client_access import NOT_CHECKED, ClientAccess
 from backstay.recover.host.eligibility import external_etcd
-from backstay.recover.host.saved_pki import SavedPki, awaited_pki, change_on, journal_directories
+from backstay.recover.host.facts import files_of, find_api_components
+from backstay.recover.host.lockout import CLUSTER_KEYS, kept_keys
+from backstay.recover.host.reachability import PeerSettings, read_peer_settings
+from backstay.recover.host.saved_pki import SavedControlPlane, SavedPki, awaited_pki, change_on, journal_directories
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import DIRECTORY
-from backstay.remote.recovery.api_servers import find_api_components
+from backstay.remote.recovery.cluster_keys import once_for_hosts
 from backstay.remote.recovery.inspection import wait_for_kubectl
-from backstay.remote.recovery.journal import current_journal
 from backstay.remote.recovery.new_backups import back_up_hosts
 from backstay.remote.recovery.request import Request, this_host
 from backstay.remote.session import Session
 from backstay.resolve.recovery.later_pki import PkiJob, PkiPlan, PkiReport, only_pki_is_missing
 
 
-def hosts_that_cannot_follow(hosts: Hosts, names: Sequence[str], saved: Mapping[str, bytes]) -> list[str]:
-    """The hosts that would keep a CA of their own, because the backup lacks what their certificates need."""
-    answers = hosts.run(lambda host: host.call(can_follow, saved), names)
-    return [name for name, follows in answers.items() if not follows]
+class HostPki(NamedTuple):
+    """What restoring a saved control plane would do on one host."""
+
+    differs: bool
+    """Whether a CA or the service account signing key would change."""
+    left: tuple[str, ...]
+    omitted: tuple[str, ...]
+    kept_keys: tuple[str, ...]
+    encryption: HostKeys | None
+    """The EncryptionConfiguration of its API server afterwards."""
+    peer_settings: PeerSettings | None
+    """The settings of its etcd afterwards."""
+
+
+def examine_hosts(hosts: Hosts, request: Request, names: Sequence[str], saved: SavedControlPlane) -> dict[str, HostPki]:
+    """Compare the named hosts with the `saved` control plane."""
+    return hosts.run(lambda host: host.call(examine_host, request.public, saved), names)
+
+
+def omissions_of(examined: Mapping[str, HostPki]) -> tuple[str, ...]:
+    """Return each set of omitted flags once, with the hosts concerned."""
+    return tuple(once_for_hosts({name: host.omitted for name, host in examined.items()}))
+
+
+def check_hosts(hosts: Hosts, request: Request, names: Iterable[str]) -> ClientAccess:
+    """Check the restored control plane on the named hosts. They share one endpoint, so only one redirect is reported."""
+    results = hosts.run(lambda host: host.call(check_access, request.public), list(names))
+    problems = [f"on {name}, {result.problem}" for name, result in results.items() if result.problem]
+    unrouted = next((result for result in results.values() if result.unrouted), NOT_CHECKED)
+    return unrouted._replace(problem=problems[0]) if problems else unrouted
 
 
 class LaterPki:
@@ -35,11 +70,13 @@ class LaterPki:
         self._hosts = hosts
         self._request = request.public
         awaited = {} if hosts.statefulset else hosts.run(lambda host: host.call(read_awaited, self._request))
-        self._saved = next(filter(None, awaited.values()), {})
-        self.plan = PkiPlan(hosts=tuple(hosts.connected)) if self._saved else None
-        if self.plan is None:
+        self._saved = next((saved for saved in awaited.values() if saved is not None), None)
+        self.plan: PkiPlan | None = None
+        if self._saved is None:
             return
-        if names := hosts_that_cannot_follow(hosts, self.plan.hosts, self._saved):
+        examined = examine_hosts(hosts, request, list(hosts.connected), self._saved)
+        self.plan = PkiPlan(hosts=tuple(hosts.connected), omissions=omissions_of(examined))
+        if names := [name for name, host in examined.items() if host.left]:
             raise errors.REPAIR_REFUSED.error(f"the backup lacks the key of a CA that {', '.join(names)} would need")
         members = hosts.run(lambda host: host.call(check_later, self._request)).values()
         if missing := {other for _, listed in members for other in listed} - {name for name, _ in members}:
@@ -49,42 +86,70 @@ class LaterPki:
 
     def run(self) -> PkiReport:
         """Change the files of all hosts, then restart all, and back up."""
-        assert self.plan is not None
+        assert self.plan is not None and self._saved is not None
+        saved = self._saved
         hosts = self._hosts
         request = self._request
-        hosts.run(lambda host: host.call(store_later, self._saved))
+        hosts.run(lambda host: host.call(store_later, saved))
         hosts.run(lambda host: host.call(install_later, request))
         hosts.run(lambda host: host.call(restart_later, request))
-        problems = hosts.run(lambda host: host.call(wait_for_kubectl, request))
+        access = check_hosts(hosts, request, self.plan.hosts)
+        problems = hosts.run(lambda host: host.call(wait_for_kubectl, request, access.unrouted))
         backups, notes = back_up_hosts(hosts, self.plan.hosts, request)
-        problem = next(filter(None, problems.values()), "")
-        return PkiReport(hosts=self.plan.hosts, backups=tuple(backups), notes=tuple(notes), problem=problem)
+        problem = access.problem or next(filter(None, problems.values()), "")
+        return PkiReport(
+            hosts=self.plan.hosts,
+            backups=tuple(backups),
+            notes=tuple(notes),
+            problem=problem,
+            omissions=(*self.plan.omissions, *access.redirects),
+        )
 
 
 # These run on a host.
 
 
-def can_follow(session: Session, saved: Mapping[str, bytes]) -> bool:
-    """Whether this host can get all saved CAs."""
-    return not change_on(session.host, saved, session.clock.now()).left
+def examine_host(session: Session, request: Request, saved: SavedControlPlane) -> HostPki:
+    """Compute what restoring the `saved` control plane would do here."""
+    here = this_host(session, request)
+    files = files_of(session.host, here.recovery.stopped())
+    found = here.discover()
+    change = change_on(session.host, files, saved, session.clock.now())
+    changed = ChangedFiles(files, change.files)
+    has_member = external_etcd(found) is None
+    return HostPki(
+        differs=any(path.endswith(CLUSTER_KEYS) for path in change.files),
+        left=change.left,
+        omitted=change.omitted,
+        kept_keys=tuple(kept_keys(saved.files, files)),
+        encryption=read_host_keys(changed, found) if here.has_api_server() else None,
+        peer_settings=read_peer_settings(here.facts().etcd, session.host, changed) if has_member else None,
+    )
 
 
-def store_pki(session: Session, plan_id: str, saved: Mapping[str, bytes]) -> None:
+def read_control_plane(session: Session, request: Request) -> SavedControlPlane:
+    """Return the current control-plane files of this host; none if it has no API server."""
+    here = this_host(session, request)
+    layout = layout_of(HostFiles(session.host.root), here.discover())
+    if layout is None or not here.has_api_server():
+        return SavedControlPlane({})
+    return SavedControlPlane.of(collect(session.host.root, [layout], ())[0].files)
+
+
+def check_access(session: Session, request: Request) -> ClientAccess:
+    """Check that the nodes and users of the saved cluster can connect to this host."""
+    return this_host(session, request).check_client_access()
+
+
+def store_pki(session: Session, plan_id: str, saved: SavedControlPlane) -> None:
     """Keep the `saved` files where the journal of this plan will be."""
     SavedPki(session.host, session.host.path(DIRECTORY) / plan_id, session.disk).store(saved)
 
 
-def install_pki(session: Session) -> None:
-    """Put the stored files in place. The control plane is stopped."""
-    pki = SavedPki(session.host, current_journal(session).path.parent, session.disk)
-    pki.install(session.clock)
-    pki.finish()
-
-
-def read_awaited(session: Session, request: Request) -> Mapping[str, bytes]:
+def read_awaited(session: Session, request: Request) -> SavedControlPlane | None:
     """The saved files, if they are all that the cluster lacks."""
     pki = only_pki_is_missing(this_host(session, request))
-    return pki.read() if pki is not None else {}
+    return pki.read() if pki is not None else None
 
 
 def check_later(session: Session, request: Request) -> tuple[str, tuple[str, ...]]:
@@ -97,7 +162,7 @@ def check_later(session: Session, request: Request) -> tuple[str, tuple[str, ...
     return facts.cluster_name, tuple(member.name for member in stored(facts.data_directory).members if member.name)
 
 
-def store_later(session: Session, saved: Mapping[str, bytes]) -> None:
+def store_later(session: Session, saved: SavedControlPlane) -> None:
     """A host that has joined by hand has no saved files yet."""
     session.keep_log("recover")
     _later_pki(session).store(saved)

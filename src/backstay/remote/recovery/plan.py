@@ -101,6 +101,9 @@ class ClusterPlan:
     """The values that an API server will not decrypt, for people."""
     pki: PkiAction = PkiAction.NONE
     is_reinstalled: bool = False
+    pki_doubt: str = ""
+    omissions: tuple[str, ...] = ()
+    """These two are as in a `RecoverPlan`."""
 
     def doing(self, *actions: Action) -> list[PlannedHost]:
         """The hosts with one of these actions."""

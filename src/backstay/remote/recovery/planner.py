@@ -22,8 +22,9 @@ from backstay.host.member.interface import Obstacle
 from backstay.recover import RecoverPlan
 from backstay.recover.data_stamp import data_has_changed
 from backstay.recover.host.encryption_keys import KeyPlan
-from backstay.recover.host.plan import PkiAction
+from backstay.recover.host.lockout import AskPki
 from backstay.recover.host.reachability import find_obstacles, refuse_unreachable
+from backstay.recover.host.saved_pki import SavedControlPlane
 from backstay.recover.sources.candidate import Kind
 from backstay.recover.sources.choice import Ask, source_unclear
 from backstay.recover.sources.inventory import describe
@@ -33,7 +34,7 @@ from backstay.remote.recovery.cluster_keys import keys_of_hosts, notices_of_host
 from backstay.remote.recovery.connections import blocked_connections
 from backstay.remote.recovery.inspection import Role, ask_members, has_changed, has_gone_back, is_serving
 from backstay.remote.recovery.observer import Observation, is_entry_of, observe_members, with_sources
-from backstay.remote.recovery.pki import hosts_that_cannot_follow
+from backstay.remote.recovery.pki_decision import PkiDecider, PkiDecision
 from backstay.remote.recovery.plan import BEST_SOURCE, Action, ClusterPlan, PlannedHost, PlannedSource, RemovedMember
 from backstay.remote.recovery.preview import HostPreview, Preview, preview_bootstrap, preview_host, read_files
 from backstay.remote.recovery.refusals import Refusals
@@ -57,7 +58,11 @@ _ABSENT = (errors.SourceNotFound, errors.RepositoryMissing)
 class Planner:
     """Makes one plan for the `hosts`. `gone` are the values of --gone."""
 
-    def __init__(self, hosts: Hosts, request: Request, gone: tuple[str, ...], plan_id: str, clock: Clock) -> None:
+    def __init__(
+        self, hosts: Hosts, request: Request, gone: tuple[str, ...], plan_id: str, clock: Clock, ask_pki: AskPki
+    ) -> None:
+        self._ask_pki = ask_pki
+        self._pki = PkiDecision()
         self._hosts, self._request, self._id, self._clock = hosts, request, plan_id, clock
         self._refusals, self._gone = Refusals(hosts, gone), gone
         self._seen = Observation({}, ())
@@ -65,8 +70,11 @@ class Planner:
         self._api_servers: dict[str, HostKeys] = {}
         self.keys: dict[str, KeyPlan] = {}
         """After `plan`: the new EncryptionConfiguration of each host that needs one. It is secret, so the plan does not have it."""
-        self.saved_pki: Mapping[str, bytes] = {}
-        """After `plan`: the saved CAs and certificates, if the hosts have others."""
+
+    @property
+    def saved_pki(self) -> SavedControlPlane | None:
+        """After `plan`: the saved control plane, if the hosts have other CAs."""
+        return self._pki.saved
 
     def plan(self, wanted: SourceOptions, ask: Ask) -> ClusterPlan:
         """The plan that gives all hosts the `wanted` data, or the best data. If that is unclear, `ask` lets a person choose.
@@ -242,7 +250,7 @@ class Planner:
 
     def _plan_bootstrap(self, places: Sequence[str], wanted: SourceOptions, *, is_named: bool) -> ClusterPlan:
         """The plan to create a new cluster from the `wanted` source, on the first of `places` that has it."""
-        founder, (preview, exact, has_own_log, keys, saved_pki) = self._find_founder_with_keys(places, wanted)
+        founder, (preview, exact, has_own_log, keys, _, _) = self._find_founder_with_keys(places, wanted)
         self.keys = {name: planned for name, planned in keys.items() if planned.text}
         chosen = _source_of(preview, self._seen.state, founder, has_own_log=has_own_log)
         state = replace(self._seen.state, sources=(*self._seen.state.sources, chosen))
@@ -267,35 +275,29 @@ class Planner:
             self._plan_of({**actions, founder: Action.BOOTSTRAP}),
             source=source,
             keeps_served_data=state.member_on(founder).serves_with_others,
-            **notice_fields((*notices_of_hosts(keys), *self._notices(preview, founder))),
+            **notice_fields((*self._pki.omissions, *notices_of_hosts(keys), *self._notices(preview, founder))),
             unreadable=(*preview.unreadable, *unreadable_on_hosts(keys)),
             situation=_situation(members, is_named=is_named, is_reinstalled=preview.is_reinstalled),
-            pki=preview.pki,
+            pki=self._pki.action,
+            pki_doubt=self._pki.doubt,
+            omissions=self._pki.omissions,
             is_reinstalled=preview.is_reinstalled,
         )
-        plan = self._guarded(self._with_pki(plan, saved_pki), state, members, ())
+        # The other CA proves that an unused cluster has replaced the saved one, even if no host has recorded a history break.
+        in_use = tuple(member for member in members if not (preview.is_reinstalled and state.is_unused(member)))
+        plan = self._guarded(plan, state, in_use, ())
         if verdict.newer is not None:
             notice = f"the log of {verdict.newer.name} has later writes; without --from, backstay looks for a way to keep them"
             names = tuple(dict.fromkeys((*plan.replaces_serving, verdict.newer.name)))
             plan = replace(plan, replaces_serving=names, notices=(notice, *plan.notices))
         return self._preview_others(plan, founder, source.options)
 
-    def _with_pki(self, plan: ClusterPlan, saved: Mapping[str, bytes]) -> ClusterPlan:
-        """`plan` without its change of the keys, unless every host can follow."""
-        installed = [part.host for part in plan.hosts if not part.is_new]
-        if saved and (names := hosts_that_cannot_follow(self._hosts, installed, saved)):
-            notice = (
-                f"the saved keys stay away, because the backup lacks the key of a CA that {', '.join(names)} would need"
-            )
-            return replace(
-                plan, pki=PkiAction.NONE, notices=(f"{notice}: nodes and users are locked out", *plan.notices)
-            )
-        self.saved_pki = saved
-        return plan
-
     def _guarded(self, plan: ClusterPlan, state: ClusterState, replaced: Members, kept: Members) -> ClusterPlan:
         """`plan` after both guards: with the members that need a typed name. Raises `START_PREVENTED` for the second guard."""
         settings = {name: host.settings for name, host in self._seen.hosts.items()}
+        for name, host in self._pki.restored.items():
+            if (after := host.peer_settings) is not None:
+                settings[name] = replace(after, urls=settings[name].urls)
         first = [settings[part.host] for part in plan.doing(Action.BOOTSTRAP, Action.KEEP) if part.member]
         obstacles = find_obstacles(first, [settings[part.host] for part in plan.doing(Action.JOIN)], self._clock.now())
         obstacles = obstacles or self._blocked_connections(plan)
@@ -334,6 +336,7 @@ class Planner:
 
     def _notices(self, preview: RecoverPlan, founder: str) -> tuple[str, ...]:
         notices = notices_of(preview, prefix=f"{founder}: ")
+        notices = [notice for notice in notices if notice.removeprefix(f"{founder}: ") not in preview.omissions]
         has_api_server = preview.api_server_port is not None or self._seen.having(Role.API_SERVER)
         if preview.is_of_kubernetes and self._hosts.statefulset:
             notices.append("stop the API servers that use this etcd first, and start them again afterwards")
@@ -350,6 +353,19 @@ class Planner:
         installed = [member.host for member in self._seen.having(Role.MEMBER, Role.API_SERVER)]
         self._api_servers = keys_of_hosts(self._hosts, self._request, installed)
         founder, preview = self._find_founder(places, wanted)
+        decider = PkiDecider(
+            hosts=self._hosts,
+            request=self._request,
+            state=self._seen.state,
+            installed=installed,
+            founder=founder,
+            preview=preview,
+        )
+        self._pki = decider.decide(self._ask_pki)
+        restored = {name: host.encryption for name, host in self._pki.restored.items() if host.encryption is not None}
+        if not restored.items() <= self._api_servers.items():
+            self._api_servers |= restored
+            preview = self._preview(self._hosts[founder], wanted)
         lacks_keys = any(keys.unreadable for keys in preview.keys.values())
         if lacks_keys and self._request.has_secrets and founder not in self._with_secrets:
             self._with_secrets.add(founder)

@@ -20,8 +20,10 @@ from backstay.recover.first_member import Vote, missing_votes
 from backstay.recover.host import new_host
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.encryption_keys import KeyPlan, beside_peers
+from backstay.recover.host.facts import find_api_components
+from backstay.recover.host.lockout import Lockout, PkiWish
 from backstay.recover.sources.choice import OtherHostSources
-from backstay.remote.recovery.api_servers import ApiServerHost, find_api_components
+from backstay.remote.recovery.api_servers import ApiServerHost
 from backstay.remote.recovery.request import Request, source_request, this_host
 from backstay.remote.session import Session
 from backstay.repository.points.companions import CompanionFile
@@ -41,7 +43,9 @@ class Preview(NamedTuple):
     source: SourceOptions
     has_own_log: bool
     keys: Mapping[str, KeyPlan]
-    saved_pki: Mapping[str, bytes]
+    lockout: Lockout
+    saved_names: tuple[str, ...]
+    """The names of the members in the source."""
 
 
 class HostPreview(NamedTuple):
@@ -87,7 +91,8 @@ def preview_bootstrap(
             source=planned.facts.choice.options,
             has_own_log=plan.local.reads_log_of(plan.own),
             keys=keys,
-            saved_pki=planned.options.lockout.saved if plan.pki.stores_keys else {},
+            lockout=planned.options.lockout,
+            saved_names=tuple(member.name for member in planned.facts.source.members),
         )
 
 
@@ -142,7 +147,7 @@ def bootstrap_options(
         seen=seen,
         is_stopped_first=is_preview,
         keeps_leases=request.keeps_leases,
-        pki=request.pki,
+        pki=PkiWish.KEEP,  # the planner decides for all hosts, and the driver installs the files
     )
 
 

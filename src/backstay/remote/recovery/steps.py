@@ -21,7 +21,8 @@ from backstay.recover import (
 )
 from backstay.recover.bootstrap.old_cluster import stored
 from backstay.recover.bootstrap.survivors import Survivor
-from backstay.recover.host.lockout import PkiWish
+from backstay.recover.host.bootstrap_guard import discard_original
+from backstay.recover.host.facts import files_of
 from backstay.recover.host.saved_pki import SavedPki
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.peers import accepts
@@ -76,6 +77,13 @@ def stand_by(session: Session, request: Request) -> Survivor:
     return parse_survivor(recovery.stand_by(plan, Answers(gone=cluster.accounted_for)).survivor)
 
 
+def install_pki(session: Session) -> None:
+    """Install the saved control plane that this host has stored. The control plane is stopped."""
+    pki = _saved_pki(session)
+    pki.install(session.clock)
+    pki.finish()
+
+
 @using_reserve()
 def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) -> Founded:
     """Create the cluster from the confirmed source. Raises `SOURCE_CHANGED`, and as `recover` does on one host."""
@@ -84,13 +92,15 @@ def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) ->
     assert source is not None
     if not journal.recoveries(session):
         here, asked = this_host(session, request), bootstrap_options(request, source.options, seen, is_preview=False)
-        asked = replace(asked, confirmed_age=timedelta(seconds=source.age), pki=PkiWish.KEEP)  # the driver has the keys
+        asked = replace(asked, confirmed_age=timedelta(seconds=source.age))
         wanted = source_request(here, source.options, source.elsewhere)
         wanted = replace(wanted, keeps_served_data=journal.plan.keeps_served_data)
         with here.plan_bootstrap(wanted, asked) as (plan, facts, _):
             refuse_missing_members(facts, journal.plan.accounted_for)
             _refuse_other_result(source, plan)
-            confirmed = replace(plan, pki=journal.plan.pki, is_reinstalled=journal.plan.is_reinstalled)
+            confirmed = replace(
+                plan, pki=journal.plan.pki, is_reinstalled=journal.plan.is_reinstalled, omissions=journal.plan.omissions
+            )
             here.recovery.begin(confirmed, facts.source, facts.choice.local.fetched)
     own = journal.recoveries(session)[-1]
     if not isinstance(own.plan, RecoverPlan):
@@ -202,7 +212,10 @@ def restore_old_state(session: Session, request: Request) -> tuple[str, ...]:
     journal = current_journal(session)
     plans = journal.host_journals(session)
     uninstall_keys(session)
-    SavedPki(session.host, journal.path.parent, session.disk).uninstall(session.clock)
+    pki = _saved_pki(session)
+    for own in journal.recoveries(session):
+        discard_original(own.path.parent, pki, session.disk)
+    pki.uninstall(session.clock)
     this_host(session, request).recovery.rollback_all(plans)
     _api_server_host(session).start()
     return tuple(
@@ -218,6 +231,13 @@ def has_restored_pki(session: Session) -> bool:
     journal = current_journal(session)
     directories = (one.path.parent for one in (journal, *journal.recoveries(session)))
     return any(SavedPki(session.host, directory, session.disk).has_begun for directory in directories)
+
+
+def _saved_pki(session: Session) -> SavedPki:
+    journal = current_journal(session)
+    plans = journal.host_journals(session)
+    files = files_of(session.host, plans[-1].plan) if plans else _api_server_host(session).files
+    return SavedPki(session.host, journal.path.parent, session.disk, files)
 
 
 def _api_server_host(session: Session) -> ApiServerHost:

@@ -103,13 +103,13 @@ class StatefulSetDriver(Driver):
             return step()  # it may take longer than the time for the further attempts
         return retry(step, SystemClock(), on=_DURING_RESTART, timeout=ANSWER_SECONDS, interval=POLL_SECONDS)
 
-    def _next_problem(self, plan: ClusterPlan) -> str:
+    def _next_problem(self, plan: ClusterPlan, unrouted: str) -> str:
         """Such a restart is no problem of the cluster."""
-        if not super()._next_problem(plan):
+        if not super()._next_problem(plan, unrouted):
             return ""
         with contextlib.suppress(errors.ClusterUnavailable):
             self._run_step(self._require_serving)
-        return super()._next_problem(plan)
+        return super()._next_problem(plan, unrouted)
 
     def _start_recovered(self) -> None:
         """Somebody may have scaled the StatefulSet down while the recovery was interrupted."""

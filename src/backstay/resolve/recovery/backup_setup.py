@@ -23,6 +23,7 @@ from backstay.resolve.key_files import is_lasting
 from backstay.resolve.kits import KIT_FILE, kit_file_name, readable_kits
 from backstay.resolve.recovery.configured_backups import host_configuration
 from backstay.resolve.repositories import Access
+from backstay.resolve.status.timer import has_timer
 from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.runtime.workers import ThreadedWorkers, outcome
@@ -41,11 +42,17 @@ def setup_reminders(access: Access, host: Host, *, is_new: bool) -> list[str]:
         return [advice(task)] if is_new else []
     file, configuration = located
     own = replace(access, config=str(file)).of(configuration)
-    clusters = (cluster for cluster in configuration.clusters.values() if is_new or lacks_all_keys(cluster, own))
+    as_service = not isinstance(host, ManualHost)
     reminders: list[str] = []
-    for cluster in clusters:
+    for cluster in configuration.clusters.values():
+        if not is_new and not lacks_all_keys(cluster, own):
+            continue
+        commands = setup_commands(cluster, own, as_service=as_service)
+        if has_all_keys(cluster, own) and not _lost_repositories(
+            cluster
+        ):  # `kubeadm reset` does not touch backstay's files
+            commands = commands[-1:] if as_service and not has_timer(cluster, own) else []
         reminders += filter(None, [mount_first(cluster)])
-        commands = setup_commands(cluster, own, as_service=not isinstance(host, ManualHost))
         reminders += (f"to make backups again, run `{command}`" for command in commands)
     return reminders
 

@@ -31,6 +31,7 @@ from backstay.recover.bootstrap.facts import refuse_in_use
 from backstay.recover.bootstrap.old_cluster import answers_at_once
 from backstay.recover.earlier_recoveries import earlier_recoveries, expected_to_join, given_up_directories
 from backstay.recover.host import new_host
+from backstay.recover.host.changed_files import ChangedFiles
 from backstay.recover.host.eligibility import refuse_unwritable
 from backstay.recover.host.encryption_keys import (
     KeyPlan,
@@ -43,9 +44,10 @@ from backstay.recover.host.encryption_keys import (
 )
 from backstay.recover.host.facts import HostFacts, files_of
 from backstay.recover.host.kubernetes_release import release_notices
-from backstay.recover.host.lockout import PkiWish, find_lockout, with_awaited_keys
+from backstay.recover.host.lockout import AskPki, PkiWish, earlier_lockout, find_lockout, kept_keys, replaced_keys
 from backstay.recover.host.new_host import FilesOfNewHost
-from backstay.recover.host.plan import HostPlan
+from backstay.recover.host.plan import HostPlan, PkiAction
+from backstay.recover.host.saved_pki import SavedControlPlane
 from backstay.recover.sources.candidate import Candidate, Kind
 from backstay.recover.sources.choice import (
     NO_OTHER_HOSTS,
@@ -72,6 +74,7 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.sources.live import LiveSource
 from backstay.telemetry import Progress, Reporter
+from backstay.verdict.membership import name_of
 from backstay.verdict.state import HERE
 
 GatherHost = Callable[[FilesOfNewHost | None], HostFacts]
@@ -89,6 +92,7 @@ class SourceRequest:
     sources: Sources
     rolls_forward: bool = False
     ask: Ask = lambda sources: None
+    ask_pki: AskPki = lambda doubt: PkiWish.NONE
     command_for: CommandFor = command_on_this_host
     elsewhere: OtherHostSources = NO_OTHER_HOSTS
     defers: bool = False
@@ -128,9 +132,7 @@ class SourceChooser(Closing):
         facts = gather(staged)
         member = local_member(facts.etcd, found, files)
         assert member.files is not None
-        api_servers = dict(self._request.api_servers)
-        if facts.api_server_port and (staged or not api_servers) and (own := read_host_keys(files, found)):
-            api_servers[HERE] = own
+        api_servers = self._api_servers(facts, files, found)
         if any(keys.path for keys in api_servers.values()):  # only the records show which keys they need
             self._request = replace(self._request, defers=False)
         comparison, reading, choice = self._choose(
@@ -141,6 +143,11 @@ class SourceChooser(Closing):
             options,
             refuse_running=lambda: refuse_in_use(facts, host, self._clock),
         )
+        if staged is not None and (restaged := self._stage_for(choice, staged)) is not None:
+            files = staged = restaged
+            found = discover(host.root, files=staged)
+            facts = gather(staged)
+            api_servers = self._api_servers(facts, files, found)
         options = replace(
             options,
             remembered_members=remembered_members(self._search.own_backups),
@@ -148,13 +155,15 @@ class SourceChooser(Closing):
             drill_times=recall_times(self._search.state_directory, choice.facts.file_size),
             is_drilled=was_drilled(self._search.state_directory, choice.facts.sha256, options.program),
         )
-        keys = self._plan_keys(api_servers, reading, choice)
         choice = replace(choice, notices=(*release_notices(reading, files, found), *choice.notices))
         if staged is None:
-            is_own_data = choice.local.reads_log_of(member.files)
-            options = self._with_lockout(options, reading, comparison, files, is_own_data=is_own_data)
+            options = self._with_lockout(options, reading, comparison, choice, files, facts.cluster_name)
         elif reading.candidate.is_incomplete:
             choice = replace(choice, notices=(_INCOMPLETE, *choice.notices))
+        if HERE in api_servers and options.lockout.action(options.pki) is PkiAction.RESTORE:
+            restored = read_host_keys(ChangedFiles(files, options.lockout.change.files), found)
+            api_servers[HERE] = restored or api_servers[HERE]
+        keys = self._plan_keys(api_servers, reading, choice)
         reader = comparison.reader
         fetched = choice.local.fetched
         reader.release(kept=fetched)
@@ -172,21 +181,49 @@ class SourceChooser(Closing):
             options, snapshot=choice.local.path, choice=choice, host_facts=facts, new_files=staged, keys=keys
         )
 
+    def _api_servers(self, facts: HostFacts, files: HostFiles, found: EtcdHost) -> dict[str, HostKeys]:
+        """Return the EncryptionConfiguration of each API server that has to read the recovered data."""
+        api_servers = dict(self._request.api_servers)
+        needs_own = isinstance(files, FilesOfNewHost) or not api_servers
+        if facts.api_server_port and needs_own and (own := read_host_keys(files, found)):
+            api_servers[HERE] = own
+        return api_servers
+
+    def _stage_for(self, choice: SourceChoice, staged: FilesOfNewHost) -> FilesOfNewHost | None:
+        """Stage the files of the chosen backup if the `staged` files, from the newest backup, belong to a later installation."""
+        companions = caught(choice.companions)
+        if isinstance(companions, errors.BackstayError) or choice.local.files is not None:
+            return None
+        saved = SavedControlPlane.of(companions).files
+        is_reinstalled = bool(replaced_keys(saved, staged)) and not kept_keys(saved, staged)
+        return self.stage(companions) if is_reinstalled else None
+
     def _with_lockout(
         self,
         options: RecoverOptions,
         reading: Reading,
         comparison: SourceComparison,
+        choice: SourceChoice,
         files: HostFiles,
-        *,
-        is_own_data: bool,
+        name: str,
     ) -> RecoverOptions:
-        """`options` with those whom the host's present keys would lock out of the restored cluster."""
+        """Return `options` with the difference between the keys of the host and the backup, and with the operator's decision."""
         now = self._clock.now()
-        lockout = options.lockout if is_own_data else find_lockout(reading, comparison, self._host, files, now)
-        if options.pki is PkiWish.RESTORE:
-            lockout = with_awaited_keys(lockout, reading, comparison, self._host, now)
-        return replace(options, lockout=lockout)
+        lockout = options.lockout
+        if not choice.local.reads_log_of(comparison.member.files):
+            members = [member for member in choice.facts.members if name_of(member) not in options.gone]
+            # With --hosts, the preview refuses a plan that omits a member.
+            others = {name_of(member) for member in (*members, *comparison.member.members) if member.name}
+            absent = [] if options.is_stopped_first else sorted(others.difference(options.gone, [name]))
+            lockout = find_lockout(
+                reading, comparison, self._host, files, now, name=name, members=members, absent_hosts=absent
+            )
+        if lockout.saved is None and not lockout.notices:
+            lockout = earlier_lockout(self._host, files, now)
+        wish = options.pki
+        if lockout.action(wish) is PkiAction.ASK:
+            wish = self._request.ask_pki(lockout.doubt)
+        return replace(options, lockout=lockout, pki=wish)
 
     def _plan_keys(
         self, api_servers: Mapping[str, HostKeys], reading: Reading, choice: SourceChoice

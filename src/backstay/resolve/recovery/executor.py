@@ -10,6 +10,7 @@ from backstay import errors
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import Command, advice
 from backstay.recover import JoinReport, RecoverReport, RollbackReport
+from backstay.recover.host.client_access import NOT_CHECKED, ClientAccess
 from backstay.recover.host.plan import PkiAction
 from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Entry, Kind
 from backstay.resolve.recovery.backup import back_up_recovered, backup_commands, record_recovery
@@ -105,13 +106,22 @@ class HostEnding:
         if isinstance(report, RecoverReport) and report.start_command:
             finished = self._with_later_backup(report)
         elif isinstance(report, RecoverReport | JoinReport):
-            finished = replace(self._back_up(report), problem=self.problem())
+            finished = self._checked(self._back_up(report))
         result: Report = finished
         return result
 
-    def problem(self) -> str:
-        """The verdict, unless it is "healthy"."""
-        verdict = self._here.next_verdict()
+    def _checked(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
+        has_saved_files = isinstance(report, RecoverReport) and report.pki is PkiAction.RESTORE
+        if isinstance(report, JoinReport) or not (has_saved_files or self._here.recovery.was_new_host()):
+            return replace(report, problem=self.problem())
+        access = self._here.check_client_access()
+        return replace(report, problem=self.problem(access), omissions=(*report.omissions, *access.redirects))
+
+    def problem(self, access: ClientAccess = NOT_CHECKED) -> str:
+        """The verdict, unless it is "healthy". `access` is the result of checking a restored control plane."""
+        if access.problem:
+            return access.problem
+        verdict = replace(self._here, unrouted=access.unrouted).next_verdict()
         return "" if isinstance(verdict, Healthy) else describe(verdict)
 
     def back_up(self) -> tuple[tuple[str, ...], list[str]]:

@@ -11,6 +11,7 @@ from typing import NamedTuple, Self
 
 from backstay import errors
 from backstay.backups.companions.host_keys import HostKeys, read_host_keys
+from backstay.cluster.api_server import read_api_server
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import Command, advice, arguments, fragment
@@ -36,12 +37,14 @@ from backstay.recover import (
     plan_join,
 )
 from backstay.recover.distributions.k0s import refuse_new_authorities
-from backstay.recover.host.admin_kubeconfig import ADMIN_CONF, BALANCER_SECONDS, why_kubectl_fails
+from backstay.recover.host.admin_kubeconfig import ADMIN_CONF, BALANCER_SECONDS, read_kubeconfig, why_kubectl_fails
+from backstay.recover.host.client_access import NOT_CHECKED, ClientAccess, check_client_access
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.encryption_keys import KeyPlan, beside_peers, unreadable_problem, with_keys
-from backstay.recover.host.facts import files_of
+from backstay.recover.host.facts import files_of, find_api_components, find_api_server
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
+from backstay.recover.host.saved_pki import SavedPki
 from backstay.recover.join.decision import decide_join
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.observation import observe_cluster, with_hashes
@@ -84,6 +87,8 @@ class RecoveryHost:
     tools: RecoveryTools
     sources: Sources
     reporter: Reporter
+    unrouted: str = ""
+    """An address of the API server that is already reported as not leading to the recovered cluster."""
 
     @classmethod
     def open(cls, tools: RecoveryTools, sources: Sources, reporter: Reporter) -> Self:
@@ -170,10 +175,29 @@ class RecoveryHost:
         host, clock = self.tools.host, self.tools.clock
         if not file_status.exists(host.path(ADMIN_CONF)) or not self.has_api_server():
             return ""
+        if self.unrouted and (admin := read_kubeconfig(host, ADMIN_CONF)) and admin.server == self.unrouted:
+            return ""
         self.tools.progress.begin("trying the API server as kubectl does", None)
         why = why_kubectl_fails(host, clock, BALANCER_SECONDS)
         self.tools.progress.finish()
         return why
+
+    def check_client_access(self) -> ClientAccess:
+        """After the saved control plane was restored, check that the nodes and users of the saved cluster can connect."""
+        host = self.tools.host
+        files = HostFiles(host.root)
+        found = self.discover()
+        components = find_api_components(host, found) if external_etcd(found) else self.facts().components
+        port, address = find_api_server(files, components)
+        server = read_api_server(found, files)
+        if port is None or server is None:
+            return NOT_CHECKED
+        self.tools.progress.begin("connecting as the nodes do", None)
+        access = check_client_access(
+            host, address, port, server.flags.get("advertise-address", address), self.tools.clock
+        )
+        self.tools.progress.finish()
+        return access
 
     def chooser(self, request: SourceRequest) -> SourceChooser:
         """The caller closes it."""
@@ -243,11 +267,13 @@ class RecoveryHost:
         files = files_of(self.tools.host, self.recovery.stopped())
         if journal.plan.api_server_port is None or (present := read_host_keys(files, self.discover())) is None:
             return KeyPlan()
-        own = RollbackKeyFile(HostFiles(files.root), [journal.path.parent]).read(present)
+        pki = SavedPki(self.tools.host, journal.path.parent, self.tools.disk)
+        before = read_host_keys(pki.files_before(files), self.discover()) or present
+        own = RollbackKeyFile(HostFiles(files.root), [journal.path.parent]).read(before)
         plans = self.plan_old_keys(journal.plan, {HERE: own})
         keys = plans[HERE] if plans else unchecked(own)
         # A host whose file the recovery did not replace keeps the present keys.
-        return beside_peers(keys, own, [present.text]) if is_of_several(journal.plan) else keys
+        return beside_peers(keys, own, [before.text]) if is_of_several(journal.plan) else keys
 
     def wait_for_old_state(self, plan: HostPlan) -> bool:
         """After the rollback of `plan`: whether etcd and the API server answer."""

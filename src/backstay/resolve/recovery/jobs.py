@@ -24,6 +24,8 @@ from backstay.recover import (
 from backstay.recover.bootstrap import new_data
 from backstay.recover.host.eligibility import refuse_manual_member
 from backstay.recover.host.encryption_keys import KeyPlan
+from backstay.recover.host.lockout import undecided_error
+from backstay.recover.host.plan import PkiAction
 from backstay.recover.rollback import may_serve_alone
 from backstay.recover.sources.reader import caught
 from backstay.recover.standby import later_than, refuse_unable_to_join, refuse_unknown_founder, stop_order_warning
@@ -46,8 +48,10 @@ class BootstrapJob:
     build: BackgroundTask[Path] | None
 
     def refuse_unasked(self, typed: str) -> None:
-        """Raise an error unless the guard and the other hosts agree. `typed` is the name that the user has given."""
+        """Raise an error unless the guard and the other hosts agree, and the keys are decided. The user has `typed` a name."""
         refuse_unasked(self.planned.facts, typed, self.planned.options.gone)
+        if self.planned.plan.pki is PkiAction.ASK:
+            raise undecided_error(self.planned.plan.pki_doubt)
 
     def run(self, typed: str, *, has_asked: bool) -> RecoverReport:
         """Raises `BackupUnreadable`, and as `Recovery.begin` does. If the command `has_asked` a person, the facts have aged."""

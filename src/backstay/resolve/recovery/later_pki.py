@@ -30,6 +30,7 @@ class PkiPlan:
     """The saved keys come back on these `hosts`, whose control planes restart."""
 
     hosts: tuple[str, ...]
+    omissions: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,6 +41,7 @@ class PkiReport:
     backups: tuple[str, ...]
     notes: tuple[str, ...]
     problem: str
+    omissions: tuple[str, ...] = ()
 
 
 class PkiJob:
@@ -102,7 +104,7 @@ def plan_on_this_host(here: RecoveryHost, pki: SavedPki) -> tuple[PkiPlan, PkiJo
         )
     job = PkiJob(pki, facts.components, here.tools)
     job.check()
-    return PkiPlan(hosts=(facts.cluster_name,)), job
+    return PkiPlan(hosts=(facts.cluster_name,), omissions=pki.change(here.tools.clock.now()).omitted), job
 
 
 def restore_on_this_host(here: RecoveryHost, plan: PkiPlan, job: PkiJob) -> PkiReport:
@@ -111,6 +113,13 @@ def restore_on_this_host(here: RecoveryHost, plan: PkiPlan, job: PkiJob) -> PkiR
         job.install()
         job.restart()
     ending = HostEnding(here)
-    problem = ending.problem()
+    access = here.check_client_access()
+    problem = ending.problem(access)
     backups, notes = ending.back_up()
-    return PkiReport(hosts=plan.hosts, backups=backups, notes=tuple(notes), problem=problem)
+    return PkiReport(
+        hosts=plan.hosts,
+        backups=backups,
+        notes=tuple(notes),
+        problem=problem,
+        omissions=(*plan.omissions, *access.redirects),
+    )

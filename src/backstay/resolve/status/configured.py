@@ -48,6 +48,7 @@ from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.saved_states import naming_last_states
 from backstay.resolve.status.keys_on_host import keys_on_host
 from backstay.resolve.status.rebuilt_host import unstarted_backups
+from backstay.resolve.status.saved_pki import lockout_findings
 from backstay.resolve.status.timer import TIMER_REMOVED, has_timer, timer_note
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
@@ -163,9 +164,10 @@ def cluster_status(
         is_observer=is_observer,
     )
     status = judge(cluster.name, promise, statuses, now, next_start, host)
+    lockout = [] if is_own_run else lockout_findings(cluster, wiring.access, now)
     return replace(
         status,
-        findings=status.findings if timer is None else (*status.findings, timer),
+        findings=(*status.findings, *([] if timer is None else [timer]), *lockout),
         config=wiring.config,
         has_alert=bool(receivers or unresolved) if wiring.access.configuration is not None else None,
         undelivered=tuple(read_undelivered(wiring.access.state_directory, receivers)),

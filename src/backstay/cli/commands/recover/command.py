@@ -77,8 +77,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --at yesterday --cluster-name control-plane-1
     # a new host: certificates, manifests and data
     sudo backstay recover --from s3://bucket/etcd --identity recovery-kit.txt
-    # after a new installation, unattended: the data, and the keys that the nodes know
-    sudo backstay recover --pki restore --cluster-name control-plane-1 --yes
+    # after `kubeadm reset` and `kubeadm init`: the data, the CAs and the flags
+    sudo backstay recover --yes --identity operator.key
     # after a power cut
     sudo backstay recover --resume
     sudo backstay recover --rollback
@@ -195,8 +195,9 @@ _PATH = click.Path(path_type=Path, readable=False)
 @click.option(
     "--pki",
     type=click.Choice(["restore", "keep"]),
-    help="If the host has other CAs or keys for tokens than the backup: restore the saved ones, also after the recovery, or keep "
-    "those of the host. Default: after a new installation, the plan on a terminal restores them; a script keeps them.",
+    help="If the host's CAs or service account signing key differ from the backup: restore the saved keys and control-plane flags, "
+    "also after the recovery, or keep the current ones. By default, they are restored after a reinstallation and kept after a CA "
+    "rotation; in any other case the command asks.",
 )
 @switch_option("--skip-hash-check", help="Do not compare the SHA-256; needed for a bare `member/snap/db`.")
 @switch_option(
@@ -236,7 +237,7 @@ def command(
         from backstay.cli.commands.recover.hosts import recover_hosts
 
         return recover_hosts(call, statefulset or host_names or "", {**options, "sources": sources})
-    request = parse_request(sources=sources, has_person=has_person(call), **options)
+    request = parse_request(sources=sources, **options)
     host = host_for(sources.access, data_dir=request.data_dir, cluster=sources.cluster, saves=not call.dry_run)
     if isinstance(request.mode, NewData) and not (request.source.text or request.mode.distribution):
         refuse_unknown_start(host, sources.access)

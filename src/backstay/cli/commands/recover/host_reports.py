@@ -73,7 +73,7 @@ def _steps(plan: ClusterPlan) -> Iterator[str]:
     if plan.source is not None:
         yield "stop all members, and the API servers on their hosts"
         if plan.pki is PkiAction.RESTORE:
-            yield "on all hosts, put the saved CAs, certificates and kubeconfigs in place, and restart the kubelet"
+            yield "on each host with other CAs, restore the saved CAs, certificates, kubeconfigs and flags, and restart the kubelet"
         yield (
             f"on {_hosts(plan, Action.BOOTSTRAP)}, restore {plan.source.row.name} (revision {plan.source.revision}), "
             "verify the result, and start a new cluster on it"
@@ -96,7 +96,11 @@ def report_text(report: ClusterReport, *, in_full: bool) -> str:
         *(reports.report_details(recovered) if recovered else ()),
         *(part for join in last_join for part in reports.join_details(join)),
     ]
-    reminders = [*report.notes, *(recovered.reminders if recovered else ())]
+    reminders = [
+        *(recovered.omissions if recovered else ()),
+        *report.notes,
+        *(recovered.reminders if recovered else ()),
+    ]
     of_hosts: list[RecoverReport | JoinReport] = [*([recovered] if recovered else []), *report.joined]
     notes = [note for one in of_hosts for note in reports.shown_notes(one, in_full=in_full)]
     kept = [(recovered.cluster_name, recovered.kept)] if recovered else []

@@ -15,10 +15,10 @@ from backstay.cli.commands.recover import host_reports as texts
 from backstay.cli.commands.recover.lost_pod import replace_member
 from backstay.cli.commands.recover.prompts import (
     ask_for_name,
+    ask_for_pki,
     ask_for_source,
     confirm_and_restore_pki,
     confirm_unreadable,
-    has_person,
     lockout_status,
     show_plan,
     show_report,
@@ -35,7 +35,8 @@ from backstay.crypto.key_services import IDENTITY_WORD
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, fragment, suggest
 from backstay.recover.host.encryption_keys import unreadable_problem
-from backstay.recover.host.lockout import PkiWish
+from backstay.recover.host.lockout import PkiWish, undecided_error
+from backstay.recover.host.plan import PkiAction
 from backstay.remote.hosts import Hosts
 from backstay.remote.login import Login
 from backstay.remote.recovery.cluster_keys import notices_of_hosts, unreadable_on_hosts
@@ -61,7 +62,7 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
     """Recover the cluster on these hosts or pods, resume that, or roll it back. Returns the exit status."""
     way = "--hosts" if isinstance(where, str) else "--statefulset"
     refuse_other_options((*_SOURCE_OPTIONS, *_ACCESS_OPTIONS, *_PLAN_OPTIONS, *_STATEFULSET_OPTIONS), way)
-    options = parse_request(**given, has_person=has_person(call))
+    options = parse_request(**given)
     wanted = SourceOptions(options.source.text, options.source.sources.at, options.source.rolls_forward)
     if wanted.text.rpartition(":")[2] == LIVE:
         raise errors.USAGE.error(
@@ -92,7 +93,14 @@ def _recover(call: Call, where: str | Target, options: RecoverRequest, wanted: S
         if options.may_want_only_pki and (later := LaterPki(hosts, request)).plan is not None:
             return confirm_and_restore_pki(call, progress, later.plan, later.run, doctor)
         if isinstance(options.mode, NewData):
-            planner = Planner(hosts, request, options.answers.gone, driver.new_plan_id(call.now()), call.clock)
+            planner = Planner(
+                hosts,
+                request,
+                options.answers.gone,
+                driver.new_plan_id(call.now()),
+                call.clock,
+                partial(ask_for_pki, call, progress),
+            )
             plan = driver.checked(planner.plan(driver.provide(wanted), partial(ask_for_source, call, progress)))
         else:
             planner, plan = None, driver.plan_to_resume()
@@ -100,6 +108,8 @@ def _recover(call: Call, where: str | Target, options: RecoverRequest, wanted: S
             call, progress, plan, lambda: texts.plan_text(plan, in_full=wants_details(call)), has_heading=True
         ):
             return ExitStatus.OK
+        if plan.pki is PkiAction.ASK:
+            raise undecided_error(plan.pki_doubt)
         confirm_unreadable(call, plan.unreadable, skip=options.skip_preflight or planner is None)
         if planner is not None or plan.replaces_serving:
             _confirm(call, plan, options.cluster_name)

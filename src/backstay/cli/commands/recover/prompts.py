@@ -39,6 +39,7 @@ from backstay.recover import (
     wants_name,
 )  # fmt: skip
 from backstay.recover.host.encryption_keys import unreadable_error, unreadable_problem
+from backstay.recover.host.lockout import PkiWish
 from backstay.recover.host.plan import PkiAction
 from backstay.recover.host.saved_pki import SavedPki
 from backstay.recover.states import Task
@@ -111,8 +112,12 @@ class Conversation:
         return confirm_and_restore_pki(self.call, self.progress, plan, work, suggest(OWN, "sudo backstay doctor"))
 
     def asking(self, request: SourceRequest) -> SourceRequest:
-        """`request`, with the question for a person if several sources are left."""
-        return replace(request, ask=partial(ask_for_source, self.call, self.progress))
+        """`request`, with the questions for an operator about the source and the keys."""
+        return replace(
+            request,
+            ask=partial(ask_for_source, self.call, self.progress),
+            ask_pki=partial(ask_for_pki, self.call, self.progress),
+        )
 
     def join(self, options: JoinOptions, request: SourceRequest) -> int:
         """Join a running cluster. A new host gets its certificates and manifests from the repository of `request`."""
@@ -212,9 +217,10 @@ def ask_for_name(call: Call, verb: str, name: str) -> str:
 
 
 def lockout_status(report: object) -> int:
-    """A cluster that locks its nodes out is no plain success."""
+    """Return the exit status for a healthy cluster, which is a warning if part of the saved control plane is not back."""
     is_locked_out = isinstance(report, RecoverReport) and report.pki is PkiAction.KEEP
-    return ExitStatus.WARNINGS if is_locked_out else ExitStatus.OK
+    has_omissions = isinstance(report, RecoverReport | PkiReport) and bool(report.omissions)
+    return ExitStatus.WARNINGS if is_locked_out or has_omissions else ExitStatus.OK
 
 
 def confirm_and_restore_pki(
@@ -227,9 +233,8 @@ def confirm_and_restore_pki(
     with outliving_the_terminal():
         report = work()
         progress.finish()
-    return show_report(
-        call, report, partial(texts.pki_text, report, in_full=wants_details(call)), report.problem, doctor
-    )
+    text = partial(texts.pki_text, report, in_full=wants_details(call))
+    return show_report(call, report, text, report.problem, doctor) or lockout_status(report)
 
 
 def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str], *, has_heading: bool = False) -> bool:
@@ -272,6 +277,16 @@ def ask_for_source(call: Call, progress: Progress, sources: Sequence[str]) -> in
     show_text(text, err=True)
     answer: int = click.prompt("Recover from which one? (0 to stop)", type=click.IntRange(0, len(sources)), err=True)
     return answer - 1 if answer else None
+
+
+def ask_for_pki(call: Call, progress: Progress, doubt: str) -> PkiWish:
+    """Ask which keys the cluster gets. --yes does not answer this question, and a dry run only mentions it."""
+    if not has_person(call) or call.dry_run:
+        return PkiWish.NONE
+    progress.finish()
+    show_text(partial(texts.pki_question_text, doubt), err=True)
+    choices = click.Choice([PkiWish.RESTORE.value, PkiWish.KEEP.value])
+    return PkiWish(click.prompt("Which keys?", type=choices, err=True))
 
 
 def _text_of(report: Any, *, in_full: bool) -> str:

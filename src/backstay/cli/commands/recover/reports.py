@@ -40,12 +40,15 @@ from backstay.text.values import span_text
 
 _LONGEST_QUESTION = 72
 _PKI = {
-    PkiAction.RESTORE: "the saved CA and tokens come back, so the nodes can log in again (--pki keep leaves the present ones)",
-    PkiAction.KEEP: "the present CA and tokens stay, which locks out the nodes and users of the saved cluster (--pki restore "
-    "brings the saved ones back)",
-    PkiAction.KEEP_ROTATED: "the CA or the tokens were changed since, and stay as they are (--pki restore brings the saved ones "
-    "back)",
+    PkiAction.RESTORE: "the saved CAs, service account key and flags are restored, so that the nodes can connect again "
+    "(--pki keep opts out)",
+    PkiAction.KEEP: "the current CA and service account key stay, which locks out the nodes and users of the saved cluster "
+    "(--pki restore restores the saved ones)",
+    PkiAction.KEEP_ROTATED: "the CA or the service account key was rotated after this backup, so the current keys stay "
+    "(--pki restore restores the saved ones)",
+    PkiAction.ASK: "differ from the backup, so you must choose --pki restore or --pki keep",
 }
+_PKI_RESTORED = "the saved CAs, service account key and flags are restored"
 
 
 def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
@@ -270,7 +273,7 @@ def report_text(report: RecoverReport, *, in_full: bool) -> str:
         *notes(shown_notes(report, in_full=in_full)),
         f"{pairs(rows)}\n{lost_text(report, in_full=in_full)}",
         *_start_by_hand(report.start_command),
-        *reminders(report.reminders),
+        *reminders([*report.omissions, *report.reminders]),
     ]
     if report.next_hosts:
         parts.append(_next(report.next_hosts, report.next_command))
@@ -303,7 +306,7 @@ def report_details(report: RecoverReport) -> list[str]:
 def recovered_rows(report: RecoverReport) -> list[tuple[str, object]]:
     """The first rows of a report."""
     recovered = ("Recovered", f"{report.cluster_name} from {_title_in(report)}, {counted(report.keys, 'key')}")
-    return [recovered, ("Keys", "the saved CA and tokens are back")] if report.pki is PkiAction.RESTORE else [recovered]
+    return [recovered, ("Keys", _PKI_RESTORED)] if report.pki is PkiAction.RESTORE else [recovered]
 
 
 def _title_in(report: RecoverReport) -> str:
@@ -363,16 +366,16 @@ def stand_by_text(report: StandByReport, *, in_full: bool) -> str:
     rows = [("Stands by", report.host)]
     if in_full:
         rows += [("Manifests", f"wait in {report.aside}"), ("Journal", report.journal)]
+    seen = options("--seen", [report.survivor])
     if report.founder == report.host:
         return (
-            f"{pairs(rows)}\n\nNow create the new cluster here with `backstay recover --from`, and the --seen options that the "
-            f"other hosts printed. For `backstay doctor` on another host, this one has:\n {options('--seen', [report.survivor])}"
+            f"{pairs(rows)}\n\nNow create the new cluster here: run `sudo backstay recover`, and add the --seen option that each "
+            f"other host printed. For `backstay doctor` on another host, this one has:\n {seen}"
         )
-    where = "Where the cluster is recovered,"
+    where = "On the host that recovers the cluster,"
     if report.founder:
         where = f"On {report.founder}, within {VALID_SECONDS // 60} minutes,"
-    line = f"{where} add to `backstay recover --from`:\n {options('--seen', [report.survivor])}"
-    return f"{pairs(rows)}\n\n{line}"
+    return f"{pairs(rows)}\n\n{where} run `sudo backstay recover` with this option:\n {seen}"
 
 
 def lost_text(report: RecoverReport, *, in_full: bool) -> str:
@@ -430,21 +433,33 @@ def recovery_title(identifier: str) -> str:
 def pki_plan_text(plan: PkiPlan) -> str:
     """The plan that only brings the saved keys back."""
     rows = [
-        ("Keys", "the saved CA and tokens come back, so the nodes can log in again"),
+        ("Keys", f"{_PKI_RESTORED}, so that the nodes can connect again"),
         ("Locks out", "whoever has got a certificate or token since the new installation"),
         ("Restarts", f"etcd, the control plane and the kubelet on {', '.join(plan.hosts)}"),
         ("Data", "stays as it is; --rollback undoes the keys with the whole recovery"),
     ]
-    return pairs(rows)
+    return "\n\n".join([*notes(plan.omissions), pairs(rows)])
+
+
+def pki_question_text(doubt: str) -> str:
+    """Return the explanation above the question about the keys."""
+    heading = paragraph(
+        printable(f"The CA or the service account signing key differs from the backup, and {doubt}."), indent=""
+    )
+    rows = [
+        ("restore", "restore the saved keys and flags, so that the nodes and users of the saved cluster can connect"),
+        ("keep", "keep the current keys, for example because they replaced compromised ones"),
+    ]
+    return f"{heading}\n\n{pairs(rows)}\n"
 
 
 def pki_text(report: PkiReport, *, in_full: bool) -> str:
     """The report of that plan."""
     rows = [
-        ("Keys", f"the saved CA and tokens are back on {', '.join(report.hosts)}"),
+        ("Keys", f"{_PKI_RESTORED} on {', '.join(report.hosts)}"),
         *backup_rows(report.backups, in_full=in_full),
     ]
-    return "\n\n".join([pairs(rows), *reminders([*pki_reminders(PkiAction.RESTORE), *report.notes])])
+    return "\n\n".join([pairs(rows), *reminders([*report.omissions, *pki_reminders(PkiAction.RESTORE), *report.notes])])
 
 
 def rollback_text(report: RollbackReport, *, in_full: bool) -> str:

@@ -92,7 +92,6 @@ def parse_request(
     skip_preflight: bool,
     sources: Sources,
     pki: str | None,
-    has_person: bool,
 ) -> RecoverRequest:
     """Raises `USAGE` if the options do not fit together."""
     _refuse_empty({"--from": source, "SOURCE": argument, "--join": join, "--leave": leave_name})
@@ -140,7 +139,7 @@ def parse_request(
             gone=gone,
             seen=survivors,
             keeps_leases=lease == "keep",
-            pki=_pki_wish(pki, has_person=has_person),
+            pki=PkiWish(pki or ""),
         )
         joining = JoinOptions(url=join, founder=founder, replaces=replaces, gone=gone) if join else None
         distribution = _distribution(whom) if whom else None
@@ -153,12 +152,6 @@ def parse_request(
         data_dir=data_dir,
         skip_preflight=skip_preflight,
     )
-
-
-def _pki_wish(option: str | None, *, has_person: bool) -> PkiWish:
-    if option is not None:
-        return PkiWish(option)
-    return PkiWish.OFFER if has_person else PkiWish.NONE
 
 
 def _distribution(name: str) -> Distribution:

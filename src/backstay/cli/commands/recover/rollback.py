@@ -26,7 +26,11 @@ def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
 
 def key_rows(notices: Sequence[str], unreadable: Sequence[str], *, has_restored_pki: bool) -> list[tuple[str, object]]:
     """The keys that change with the old data, as rows of a plan."""
-    pki = [("Keys", "the CA and tokens from before the recovery come back")] if has_restored_pki else []
+    pki = (
+        [("Keys", "the CAs, service account key and flags from before the recovery are restored")]
+        if has_restored_pki
+        else []
+    )
     return [*pki, *(("Encryption", notice) for notice in notices), *unreadable_rows(unreadable)]
 
 

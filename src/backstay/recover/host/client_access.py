@@ -1,0 +1,112 @@
+"""Checks that the nodes and users of the saved cluster can connect after its control plane was restored.
+
+They know the server name and the CA that kubeadm publishes in the ConfigMap `cluster-info`. The host's own admin.conf proves
+nothing about that, because a reinstallation may have written another address into it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import replace
+from http import HTTPStatus
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+from backstay.errors import BackstayError
+from backstay.formats.go_yaml import load_yaml
+from backstay.host import Host
+from backstay.host.api_server_readiness import BUSY_SECONDS
+from backstay.kube.api_server.client import Answer, ApiServer
+from backstay.kube.api_server.kubeconfig import Access
+from backstay.recover.host.admin_kubeconfig import ADMIN_CONF, BALANCER_SECONDS, read_kubeconfig
+from backstay.runtime.clock import Clock
+from backstay.runtime.wait import poll
+
+_CLUSTER_INFO = "/api/v1/namespaces/kube-public/configmaps/cluster-info"
+_DISCOVERY = "/api"
+"""Every authenticated user may read this path, but an anonymous one may not."""
+_LIST = "/api/v1/namespaces/kube-public/configmaps?limit=1"
+
+
+class ClientAccess(NamedTuple):
+    """The result of the check. All fields are empty if it passed, or if there is no admin.conf or `cluster-info` to check with."""
+
+    problem: str = ""
+    """Why this host's API server does not work for the clients of the saved cluster."""
+    unrouted: str = ""
+    """The address in `cluster-info`, if it does not lead to the recovered cluster."""
+    redirects: tuple[str, ...] = ()
+    """What the operator must do about that address."""
+
+
+NOT_CHECKED = ClientAccess()
+
+
+def check_client_access(
+    host: Host, address: str, port: int, advertised: str, clock: Clock, patience: float = BALANCER_SECONDS
+) -> ClientAccess:
+    """Check the API server that listens at `address` and `port`, and that other hosts reach at `advertised`."""
+    admin = read_kubeconfig(host, ADMIN_CONF)
+    if admin is None or not admin.certificate:
+        return NOT_CHECKED
+    # A client certificate discloses no secret, so it is safe to present it before the server is verified.
+    own = Access(f"https://{_joined(address, port)}", admin.context, certificate=admin.certificate, key=admin.key)
+    try:
+        endpoint = _published_endpoint(replace(own, is_verified=False))
+    except BackstayError as failure:
+        return ClientAccess(problem=f"cluster-info cannot be read with {ADMIN_CONF}: {failure.why or failure.what}")
+    if not endpoint:
+        return NOT_CHECKED
+    name = urlsplit(endpoint).hostname or ""
+    client = replace(own, authority=admin.authority, server_name=name)
+    try:
+        _require(client, _DISCOVERY)
+        revision = _revision(client)
+    except BackstayError as failure:
+        problem = f"the API server does not work under the name {name} with the saved CA: {failure.why or failure.what}"
+        return ClientAccess(problem=problem)
+    why = ""
+    for _ in poll(clock, timeout=patience, interval=1.0):
+        why = _why_elsewhere(replace(client, server=endpoint), revision)
+        if not why:
+            return ClientAccess()
+    redirect = (
+        f"redirect {urlsplit(endpoint).netloc} to {_joined(advertised, port)} in your load balancer, DNS or virtual IP: the nodes "
+        f"and users connect to that address, but it does not lead to the recovered cluster ({why})"
+    )
+    return ClientAccess(unrouted=endpoint, redirects=(redirect,))
+
+
+def _published_endpoint(access: Access) -> str:
+    with ApiServer(access, {}).hurried(BUSY_SECONDS) as server:
+        answer = server.call("GET", _CLUSTER_INFO)
+        if answer.status == HTTPStatus.NOT_FOUND:
+            return ""
+        published = server.require(answer, "GET", _CLUSTER_INFO)
+    with contextlib.suppress(KeyError, IndexError, TypeError, ValueError):
+        return str(load_yaml(published["data"]["kubeconfig"])["clusters"][0]["cluster"]["server"])
+    return ""
+
+
+def _why_elsewhere(access: Access, revision: int) -> str:
+    """A surviving API server of the old cluster has the same CA, but a lower revision, because a recovery bumps it."""
+    try:
+        return "it serves other data" if _revision(access) < revision else ""
+    except BackstayError as failure:
+        return failure.why or failure.what
+
+
+def _revision(access: Access) -> int:
+    version = str(_require(access, _LIST).body.get("metadata", {}).get("resourceVersion", ""))
+    return int(version) if version.isdecimal() else 0
+
+
+def _require(access: Access, path: str) -> Answer:
+    with ApiServer(access, {}).hurried(BUSY_SECONDS) as server:
+        answer = server.call("GET", path)
+        server.require(answer, "GET", path)
+    return answer
+
+
+def _joined(address: str, port: int) -> str:
+    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"

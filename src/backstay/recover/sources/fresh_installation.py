@@ -1,0 +1,45 @@
+"""Recognises the data of a cluster that `kubeadm init` has just created, and that nobody has used yet."""
+
+from __future__ import annotations
+
+import re
+
+from backstay.history.fingerprint import Fingerprint, KeyKind, key_hash, kind_of
+from backstay.snapshot.members import members_of
+from backstay.snapshot.opened import OpenedStore
+from backstay.sources.source import NEWEST
+from backstay.sources.stored import StoredSource
+
+KUBEADM_CONFIG = b"/registry/configmaps/kube-system/kubeadm-config"
+_NODES = b"/registry/minions/"
+_CREATED_BY_KUBEADM = re.compile(
+    rb"""/registry/(
+        configmaps/kube-public/cluster-info
+        | configmaps/kube-system/(kubeadm-config|kubelet-config(-[\d.]+)?|kube-proxy|coredns)
+        | secrets/kube-system/(bootstrap-token-[a-z0-9]{6}|kubeadm-certs)
+        | (deployments|replicasets)/kube-system/coredns(-[a-z0-9]+)?
+        | (daemonsets|controllerrevisions)/kube-system/kube-proxy(-[a-z0-9]+)?
+        | (services/specs|services/endpoints|endpointslices)/kube-system/kube-dns(-[a-z0-9]+)?
+    )""",
+    re.VERBOSE,
+)
+"""The objects that kubeadm adds to those that every control plane creates."""
+_MOST_OBJECTS = 50
+_USERS = (KeyKind.USER, KeyKind.USER_EXPIRING)
+
+
+def may_be_fresh(state: Fingerprint) -> bool:
+    """Check whether `state` is small enough for `is_fresh` to be worth reading its etcd keys."""
+    keys = state.keys
+    return keys is not None and keys.count(*_USERS) <= _MOST_OBJECTS and key_hash(KUBEADM_CONFIG) in keys.hashes
+
+
+def is_fresh(store: OpenedStore) -> bool:
+    """Check whether `store` contains only what `kubeadm init` creates. A worker that has joined is a sign of use."""
+    control_plane = {_NODES + member.name.encode() for member in members_of(store)}
+    for key, _, _, _, lease, _ in StoredSource(store).key_fields(NEWEST):
+        if key.startswith(_NODES) and key not in control_plane:
+            return False
+        if kind_of(key, lease) in _USERS and not _CREATED_BY_KUBEADM.fullmatch(key):
+            return False
+    return True

@@ -1,0 +1,107 @@
+"""Decides which CAs all hosts of a plan end up with. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from backstay import errors
+from backstay.recover.host.lockout import AskPki, HostEvidence, PkiWish
+from backstay.recover.host.plan import PkiAction
+from backstay.recover.host.saved_pki import SavedControlPlane
+from backstay.remote.hosts import Hosts
+from backstay.remote.recovery.pki import HostPki, examine_hosts, omissions_of, read_control_plane
+from backstay.remote.recovery.preview import Preview
+from backstay.remote.recovery.request import Request
+from backstay.verdict.state import ClusterState
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PkiDecision:
+    """What a plan does about the CAs."""
+
+    action: PkiAction = PkiAction.NONE
+    doubt: str = ""
+    saved: SavedControlPlane | None = None
+    """The files that each host stores beside its journal."""
+    restored: Mapping[str, HostPki] = field(default_factory=dict)
+    """The hosts whose files change."""
+    omissions: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PkiDecider:
+    """Decides for the `installed` hosts. New machines get their files from the `founder`."""
+
+    hosts: Hosts
+    request: Request
+    state: ClusterState
+    installed: Sequence[str]
+    founder: str
+    preview: Preview
+
+    def decide(self, ask: AskPki) -> PkiDecision:
+        """Raises `START_PREVENTED` if the hosts would be left with different CAs."""
+        lockout = self.preview.lockout
+        if self.hosts.statefulset or self.founder not in self.installed:
+            return PkiDecision(omissions=lockout.notices)
+        # If the founder has the CAs of the recovered data, any reinstalled host follows the founder.
+        saved = lockout.saved or self._files_of_founder()
+        examined = examine_hosts(self.hosts, self.request, self.installed, saved) if saved.files else {}
+        differing = {name: host for name, host in examined.items() if host.differs}
+        if not differing:
+            return PkiDecision(omissions=lockout.notices)
+        action, doubt = self._action(differing, ask)
+        if action is PkiAction.ASK:
+            return PkiDecision(action=action, doubt=doubt, restored=differing, omissions=lockout.notices)
+        stuck = ", ".join(name for name, host in examined.items() if host.left)
+        if action is PkiAction.RESTORE and not stuck:
+            omissions = (*lockout.notices, *omissions_of(differing))
+            return PkiDecision(action=action, saved=saved, restored=differing, omissions=omissions)
+        self._require_equal_authorities()
+        if stuck:
+            notice = (
+                f"nodes and users stay locked out, because the backup does not contain a CA key that {stuck} would need"
+            )
+            return PkiDecision(omissions=(notice,))
+        return PkiDecision(action=action, saved=saved if action.stores_keys else None, omissions=lockout.notices)
+
+    def _action(self, differing: Mapping[str, HostPki], ask: AskPki) -> tuple[PkiAction, str]:
+        lockout = self.preview.lockout
+        wish = self.request.pki
+        if wish is not PkiWish.RESTORE and lockout.default in (PkiAction.KEEP, PkiAction.KEEP_ROTATED):
+            return lockout.default, ""
+        doubts = (self._why_not_reinstalled(name, host) for name, host in differing.items() if name != self.founder)
+        doubt = lockout.doubt or next(filter(None, doubts), "")
+        if wish is PkiWish.NONE:
+            wish = ask(doubt) if doubt else PkiWish.RESTORE
+        return {PkiWish.RESTORE: PkiAction.RESTORE, PkiWish.KEEP: PkiAction.KEEP}.get(wish, PkiAction.ASK), doubt
+
+    def _why_not_reinstalled(self, name: str, host: HostPki) -> str:
+        member = next((member for member in self.state.members if member.host == name), None)
+        if member is None:
+            return f"{name} has no etcd member that would show a reinstallation"
+        evidence = HostEvidence(
+            name=member.name,
+            saved_names=self.preview.saved_names,
+            is_unused=self.state.is_unused(member),
+            kept_keys=host.kept_keys,
+        )
+        return evidence.why_not_reinstalled()
+
+    def _files_of_founder(self) -> SavedControlPlane:
+        if len(self.installed) == 1:
+            return SavedControlPlane({})
+        return self.hosts[self.founder].call(read_control_plane, self.request.public)
+
+    def _require_equal_authorities(self) -> None:
+        own = self._files_of_founder()
+        examined = examine_hosts(self.hosts, self.request, self.installed, own) if own.files else {}
+        names = ", ".join(name for name, host in examined.items() if host.differs)
+        if names and not self.request.skip_preflight:
+            raise errors.START_PREVENTED.error(
+                f"nothing was stopped, because {names} would keep other CAs than {self.founder}",
+                why="the API servers would accept different clients",
+                next_step=f"copy the CAs of {self.founder} to {names} and renew the certificates there; or, to give all hosts "
+                "the saved CAs, run the same command with `--pki restore`",
+            )
