@@ -16,6 +16,7 @@ import trustme
 import yaml
 
 from backstay.errors import ExitStatus
+from backstay.recover.host.client_access import ClientAccess
 from tests.support.backups.protected_host import ProtectedHost
 from tests.support.commands.terminal import COLUMNS, ROWS, on_a_terminal
 from tests.support.harness.peers import Peer
@@ -25,6 +26,7 @@ from tests.support.hosts.laptop import Laptop
 from tests.support.hosts.three_hosts import Hosts, killed
 from tests.support.incidents.followed_advice import SKIPPED
 from tests.support.incidents.recoveries import fill
+from tests.support.kubernetes.encrypted_values import configuration, secrets
 
 KEYS = 20
 OLD = ClusterKeys()
@@ -168,6 +170,56 @@ def test_an_omitted_flag_is_listed_and_gives_exit_status_3(host: ProtectedHost) 
     assert host.run("recover", "--yes") == ExitStatus.WARNINGS, host.err
     assert "--quota-backend-bytes" in host.out
     assert has_saved_keys(host.plane)
+
+
+def test_lost_flags_are_reported_if_the_keys_were_copied_before_the_installation(host: ProtectedHost) -> None:
+    install([host.plane], copy.copy(OLD))
+    put(host.plane, *OF_KUBEADM)
+    assert host.run("recover", "--yes") == ExitStatus.WARNINGS, host.err
+    assert "--service-account-issuer" in host.out
+
+
+def test_an_endpoint_that_leads_elsewhere_gives_exit_status_3(
+    host: ProtectedHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    access = ClientAccess(unrouted="https://api.example:6443", redirects=("redirect api.example:6443",))
+    monkeypatch.setattr("backstay.resolve.recovery.host.check_client_access", lambda *_: access)
+    assert host.run("recover", "--yes") == ExitStatus.WARNINGS, host.err
+    assert "redirect api.example:6443" in host.out
+
+
+@pytest.mark.parametrize("new_key", ["", "aescbc:new:b"], ids=["without encryption", "with another key"])
+def test_encrypted_secrets_get_their_flag_and_key_back(new_key: str, host: ProtectedHost) -> None:
+    plane = host.plane
+    file = "/etc/kubernetes/pki/encryption.yaml"
+
+    def encrypt(key: str) -> None:
+        plane.path(file).write_text(configuration(key, "identity"))
+        plane.give_api_server(f"--encryption-provider-config={file}")
+        plane.wait_ready()
+
+    host.json("recover", "--yes")
+    encrypt("aescbc:old:a")
+    with plane.client() as client:
+        for etcd_key, value in secrets("aescbc:old:a"):
+            client.kv.put(etcd_key, value)
+    host.json("backup", "near", "--with-companions", "kubeadm")
+    saved = read_files(plane.root)[file][0]
+    plane.give_api_server()
+    plane.path(file).unlink()
+    install([plane], ClusterKeys())
+    if new_key:
+        encrypt(new_key)
+        with plane.client() as client:
+            client.kv.put(OF_KUBEADM[0].encode(), b"")
+            client.kv.put(OF_KUBEADM[-1].encode(), dict(secrets(new_key)).popitem()[1])
+    new_files = read_files(plane.root)
+
+    host.json("recover", "--yes")
+    assert read_files(plane.root)[file][0] == saved
+    assert file in manifests(plane)["kube-apiserver.yaml"]
+    host.json("recover", "--rollback", "--yes")
+    assert read_files(plane.root) == new_files
 
 
 def test_a_host_that_is_reset_again_gets_the_keys_that_belong_to_the_data(host: ProtectedHost) -> None:

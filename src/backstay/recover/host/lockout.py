@@ -23,9 +23,10 @@ from backstay.host import Host
 from backstay.host.discovery import HostFiles
 from backstay.host.manual import ManualHost
 from backstay.recover.host.changed_files import Files
+from backstay.recover.host.manifest_flags import differing_portable_flags
 from backstay.recover.host.pki_change import has_other_keys, is_internal, public_key_path
 from backstay.recover.host.plan import PkiAction
-from backstay.recover.host.saved_pki import ControlPlaneChange, SavedControlPlane, awaited_pki, change_on
+from backstay.recover.host.saved_pki import ControlPlaneChange, SavedControlPlane, awaited_pki, change_on, present_files
 from backstay.recover.sources.authority import PUBLISHED
 from backstay.recover.sources.candidate import Candidate, Kind
 from backstay.recover.sources.comparison import SourceComparison
@@ -54,7 +55,7 @@ AskPki = Callable[[str], PkiWish]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lockout:
-    """How the keys of a host differ from those of the recovered cluster."""
+    """How a host's keys differ from the recovered cluster's keys."""
 
     default: PkiAction = PkiAction.NONE
     """What happens without --pki."""
@@ -62,10 +63,10 @@ class Lockout:
     """Why the operator has to decide, if the `default` is to ask."""
     is_reinstalled: bool = False
     saved: SavedControlPlane | None = None
-    """The files that can replace those of the host."""
+    """The files that can replace the host's files."""
     change: ControlPlaneChange = ControlPlaneChange({})  # noqa: RUF009 - immutable
     notices: tuple[str, ...] = ()
-    """Who stays locked out even if the saved files are restored."""
+    """The parts of the saved control plane that cannot be restored, and who is locked out as a result."""
 
     def action(self, wish: PkiWish) -> PkiAction:
         """Return what the recovery does about the keys."""
@@ -134,7 +135,7 @@ def find_lockout(
     saved = SavedControlPlane.of(companions, (url for member in members for url in member.client_urls))
     replaced = replaced_keys(saved.files, files)
     if not replaced:
-        return NO_LOCKOUT
+        return Lockout(notices=_lost_flags(source, comparison, saved.files, files))
     change = ControlPlaneChange({}) if isinstance(host, ManualHost) else change_on(host, files, saved, now)
     holders, unread = _backups_with_present_keys(source, comparison, list(replaced), files)
     # After `--pki keep`, backups contain the saved data beside the keys of the new installation. That is not a rotation.
@@ -232,10 +233,27 @@ def _backups_with_present_keys(
             if backup.time is None or source.time is None or backup.time > source.time:
                 unread.append(backup.title)
             continue
-        saved = SavedControlPlane.of(companions).files
-        if all(path in saved for path in authorities) and replaced_keys(saved, files).keys().isdisjoint(authorities):
+        if _contains_keys(SavedControlPlane.of(companions).files, authorities, files):
             (unread if relation is Relation.UNKNOWN else holders).append(backup.title)
     return holders, unread
+
+
+def _contains_keys(saved: Files, paths: Sequence[str], files: HostFiles) -> bool:
+    return all(path in saved for path in paths) and replaced_keys(saved, files).keys().isdisjoint(paths)
+
+
+def _lost_flags(source: Reading, comparison: SourceComparison, saved: Files, files: HostFiles) -> tuple[str, ...]:
+    """Report the flags that `kubeadm init` has changed on a host to which the operator had copied the saved keys."""
+    flags = differing_portable_flags(saved, present_files(files, saved))
+    if not flags or not comparison.has_new_cluster(source.state):
+        return ()
+    if not any(comparison.is_own(one) and comparison.is_fresh(one) for one in comparison.reader.candidates):
+        return ()  # etcd was only emptied, so the operator has changed the flags
+    command = (source.base or source).candidate.command_for_companions("saved-files")
+    return (
+        f"the new installation has the saved keys, so it keeps its flags, but these differ from the backup: {', '.join(flags)}. "
+        f"`{command}` writes the saved manifests",
+    )
 
 
 def _irreplaceable(

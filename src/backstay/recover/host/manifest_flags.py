@@ -89,6 +89,17 @@ def manifest_directories(files: Files) -> set[str]:
     return {posixpath.dirname(path) for path, _ in _pods(files)}
 
 
+def differing_portable_flags(saved: Files, present: Files) -> list[str]:
+    """Return the flags for tokens, encryption and networks whose values differ between the two sets of manifests."""
+    old = control_plane_manifests(saved, present)
+    new = control_plane_manifests(present, saved)
+    names: set[str] = set()
+    for program in old.keys() & new.keys():
+        portable = filter(_PORTABLE_FLAGS.fullmatch, {**old[program].flags, **new[program].flags})
+        names.update(name for name in portable if old[program].flags.get(name) != new[program].flags.get(name))
+    return [f"--{name}" for name in sorted(names)]
+
+
 def restore_flags(saved: Files, present: Files, host: HostFiles, etcd_urls: Collection[str]) -> FlagChange:
     """Return the changes that give the `present` manifests the `saved` flags, and that add the missing static pods.
 

@@ -69,7 +69,7 @@ class ControlPlaneChange(NamedTuple):
 
 def change_on(host: Host, files: HostFiles, saved: SavedControlPlane, now: datetime) -> ControlPlaneChange:
     """Compute what would change in the `files` of `host`. A host that already has the saved keys also keeps its flags."""
-    present = _present(files, saved.files)
+    present = present_files(files, saved.files)
     pki = change_to_saved(saved.files, present, now)
     if not pki.files:
         return ControlPlaneChange({}, pki.left)
@@ -177,7 +177,7 @@ class SavedPki:
             return True
         saved = self.read().files
         is_unchanged = (self._directory / "host-keys").read_bytes() == _digest_of_keys(self._files, saved)
-        return is_unchanged and bool(change_to_saved(saved, _present(self._files, saved), now).files)
+        return is_unchanged and bool(change_to_saved(saved, present_files(self._files, saved), now).files)
 
     def _put_in_place(self, files: Files, clock: Clock) -> None:
         manifests = manifest_directories(files)
@@ -214,8 +214,8 @@ def _with_private_keys(files: HostFiles, changed: Files) -> Files:
     return {**_read_files(files, beside), **changed}
 
 
-def _present(files: HostFiles, saved: Files) -> dict[str, bytes]:
-    """The files of the host at the `saved` paths, and those beside them: a certificate or manifest may have another name now."""
+def present_files(files: HostFiles, saved: Files) -> dict[str, bytes]:
+    """Read the host's files at and beside the `saved` paths, because a certificate or manifest may have another name now."""
     paths = set(saved)
     for directory in {posixpath.dirname(path) for path in saved if path.endswith(_ENDINGS)}:
         beside = (path for path in files.names(directory) if path.endswith(_ENDINGS))

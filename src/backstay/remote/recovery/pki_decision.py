@@ -1,4 +1,4 @@
-"""Decides which CAs all hosts of a plan end up with. Changes nothing."""
+"""Decides which CAs all hosts of a plan end up with. The hosts are only read."""
 
 from __future__ import annotations
 

@@ -139,7 +139,7 @@ def parse_request(
             gone=gone,
             seen=survivors,
             keeps_leases=lease == "keep",
-            pki=PkiWish(pki or ""),
+            pki=_pki_wish(pki),
         )
         joining = JoinOptions(url=join, founder=founder, replaces=replaces, gone=gone) if join else None
         distribution = _distribution(whom) if whom else None
@@ -152,6 +152,10 @@ def parse_request(
         data_dir=data_dir,
         skip_preflight=skip_preflight,
     )
+
+
+def _pki_wish(option: str | None) -> PkiWish:
+    return PkiWish.NONE if option is None else PkiWish(option)
 
 
 def _distribution(name: str) -> Distribution:
