@@ -108,7 +108,8 @@ def _advise(facts: Facts, proof: Finding) -> Advice:
     if isinstance(backup, Unknown):
         return backup
     members = sorted({member.name for member in facts.remembered_members} - facts.former_members)
-    if _has_no_control_plane(facts) and len(members) <= 1:
+    can_rejoin = len(members) > 1 and bool(known(facts.other_stores))
+    if _has_no_control_plane(facts) and not can_rejoin:
         recover = suggest(OWN, "sudo backstay recover")
         return with_identity(recover) if backup.files is None else recover
     if backup.files is None:
