@@ -211,3 +211,8 @@ def test_an_annotation_with_many_packed_parts_is_not_unpacked_beyond_the_limit()
     finally:
         tracemalloc.stop()
     assert peak < 8 * LARGEST
+
+
+def test_a_document_with_millions_of_objects_is_not_parsed() -> None:
+    content = b'{"a":[' + b"{}," * signatures.MOST_CONTAINERS + b"0]}"
+    assert refused(lambda: signatures.parse_object(content, "here")).kind is errors.OBJECT_DAMAGED

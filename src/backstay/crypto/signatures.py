@@ -27,6 +27,8 @@ from backstay.runtime.quick_dataclass import dataclass
 
 LARGEST_DOCUMENT = 16 << 20
 """The greatest size of a document in bytes."""
+MOST_CONTAINERS = 2_000_000
+"""More than any real document has. An empty JSON object takes three bytes in a document, but about 80 bytes of memory."""
 
 SEED_SIZE = 32
 _DOMAIN = b"backstay signed document 1\n"
@@ -189,6 +191,8 @@ def _public_key(key: str) -> Ed25519PublicKey:
 
 def parse_object(data: bytes, where: str) -> dict[str, Any]:
     """Parse a JSON object. Raises `OBJECT_DAMAGED`, also for repeated fields, NaN, and objects that are nested too deeply."""
+    if len(data) > MOST_CONTAINERS and data.count(b"{") + data.count(b"[") > MOST_CONTAINERS:
+        raise _damaged(where, f"it has more than {MOST_CONTAINERS:,} objects and lists")
     try:
         parsed = _DECODER.decode(data.decode("ascii"))
     except (ValueError, RecursionError) as problem:
