@@ -40,7 +40,7 @@ class _Counter:
             self._add(size)
             self._define(event.anchor, size)
         elif isinstance(event, yaml.AliasEvent):
-            self._repeat(event.anchor)
+            self._repeat(event.anchor or "")
         elif isinstance(event, yaml.CollectionStartEvent):
             start = _Size(self._total.values, self._total.text_bytes)
             self._add(_Size(1, 0, 1))

@@ -56,8 +56,8 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
     `backstay retention sweep TARGET --only-declared` deletes the same backups in TARGET. Holds and locks are copied too. If REPO is
     lost, change its location in backstay.toml to TARGET: the backups go on there.
 
-    A repository in backstay.toml uses its saved credentials, and the other side those of the shell. You can also add _FOR_SOURCE
-    or _FOR_TARGET to the name of a variable, as in AWS_ACCESS_KEY_ID_FOR_TARGET.
+    A repository in backstay.toml uses its saved credentials, and the other side uses the credentials of the shell. You can
+    also add _FOR_SOURCE or _FOR_TARGET to the name of a variable, as in AWS_ACCESS_KEY_ID_FOR_TARGET.
 
     With --switch, every file at TARGET is verified, and corrupt files are repaired from REPO. Backups continue during the copy
     and are included. Commands that read the old location afterwards report the move.

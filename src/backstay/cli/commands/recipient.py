@@ -149,6 +149,12 @@ def add(
     return show_outcomes(call, copies, outcomes)
 
 
+def _was_removed(repository: Repository, recipient: TrustedRecipient) -> bool:
+    """Check whether the key was a recipient earlier, in which case older manifests list slots that have been deleted."""
+    former = {one.id for trust in repository.trust_history for one in trust.recipients}
+    return recipient.id in former - {one.id for one in repository.trust.recipients}
+
+
 def _add(
     call: RepositoryCall, place: RepositoryPlace, kit: KitFile, recipient: TrustedRecipient, *, only_new: bool
 ) -> Outcome:
@@ -163,10 +169,7 @@ def _add(
                 "list the recipients with `backstay recipient list REPO`; for a new key, choose another name"
             ),
         )
-    # The manifests of earlier backups list the slots that a returning recipient had before its removal.
-    is_returning = not is_repeated and any(
-        one.id == recipient.id for trust in opened.trust_history for one in trust.recipients
-    )
+    is_returning = _was_removed(opened, recipient)
     if is_returning and only_new:
         raise errors.USAGE.error(
             "--only-new cannot be used for a key that was removed from this repository earlier",
