@@ -127,7 +127,7 @@ def test_an_operator_is_asked_only_once(host: ProtectedHost) -> None:
     plan, result = screen.split("[y/N]")
     for part in (plan, result):
         assert len(part.splitlines()) <= ROWS, part
-    assert not re.search("[0-9a-f]{16}|revision|other data", screen), screen
+    assert not re.search("[0-9a-f]{16}|revision|other data|lacks", screen), screen
     assert all(len(line) <= COLUMNS for line in plan.splitlines()[1:] if str(host.place.parent) not in line), plan
 
 

@@ -7,10 +7,12 @@ from pathlib import Path
 import pytest
 import yaml
 
+from backstay.backups.companions.collect import collect
 from backstay.durable import LocalDisk
 from backstay.host import LocalHost
 from backstay.host.discovery import HostFiles
 from backstay.host.discovery.pod_manifest import read_pod
+from backstay.recover.host import new_host
 from backstay.recover.host.relocation import alternative_names
 from backstay.recover.host.saved_pki import ControlPlaneChange, SavedControlPlane, SavedPki, change_on
 from backstay.recover.sources.authority import certificates_in
@@ -48,6 +50,7 @@ def node(
     own = (f"--advertise-address={address}", "--etcd-servers=https://127.0.0.1:2379")
     member = (
         f"--name=cp{number}",
+        "--data-dir=/var/lib/etcd",
         f"--initial-advertise-peer-urls=https://{address}:2380",
         f"--listen-client-urls=https://127.0.0.1:2379,https://{address}:2379",
         f"--listen-metrics-urls=http://{address}:2381",
@@ -168,3 +171,24 @@ def test_a_rollback_removes_the_added_files_and_static_pods(tmp_path: Path) -> N
     assert ISSUER.encode() in files()[API_SERVER]
     pki.uninstall(SystemClock())
     assert files() == present
+
+
+def test_a_new_machine_gets_the_same_relocation_as_a_reinstalled_host(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    saved = node(OLD, ISSUER, "--external-hostname=10.0.0.1")
+    reinstalled = change(tmp_path / "reinstalled", saved, node(NEW, number=2))
+
+    write_files(tmp_path / "lost", saved)
+    companions = collect(tmp_path / "lost", ["kubeadm"], ())[0].files
+    write_files(tmp_path / "new", {"/etc/hostname": b"cp2"})
+    monkeypatch.setattr(LocalHost, "addresses", lambda host: frozenset({"127.0.0.1", "10.0.0.2"}))
+    staged = new_host.stage(companions, tmp_path, LocalHost(tmp_path / "new"), LocalDisk(), NOW)
+
+    assert set(read_pod(staged.read(API_SERVER)).containers[0].words[1:]) == set(flags_in(reinstalled))
+    assert "--name=cp2" in staged.read(ETCD)
+    certificates = [
+        next(certificates_in(content)) for content in (staged.read_bytes(SERVER), reinstalled.files[SERVER])
+    ]
+    assert alternative_names(certificates[0]) == alternative_names(certificates[1])
+    assert OLD.has_signed(staged.read_bytes(SERVER))

@@ -234,7 +234,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         source_age=age.total_seconds() if age is not None else 0.0,
         why_others_unknown=why_others_unknown,
         files=files,
-        reminders=options.new_files.reminders if options.new_files is not None else (),
+        reminders=options.new_files.reminders if options.new_files is not None else options.lockout.notices,
         pki=pki,
         pki_doubt=options.lockout.doubt,
         omissions=omissions,

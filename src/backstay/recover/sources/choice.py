@@ -303,6 +303,8 @@ def _leaves_log_out(chosen: Reading, own: MemberFiles) -> bool:
 def _against_newest_backup(comparison: SourceComparison, chosen: Reading) -> tuple[str, int | None]:
     """The name of the newest compared backup, and how many of its lasting keys `chosen` lacks."""
     for backup in comparison.reader.candidates:
+        if comparison.is_fresh(backup) and not comparison.is_fresh(chosen.candidate):
+            continue
         if backup.files is None and backup in comparison.states and backup not in comparison.left_out:
             return backup.name, missing_keys(chosen.state.fingerprint, comparison.states[backup].fingerprint)
     return "", None

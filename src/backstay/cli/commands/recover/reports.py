@@ -325,7 +325,7 @@ def _kept_rows(kept: Sequence[str]) -> list[tuple[str, object]]:
 
 def reminders(lines: Sequence[str]) -> list[str]:
     """The paragraph about what a person still has to do, if there is anything."""
-    return [f"Now:\n{bullets(lines)}"] if lines else []
+    return [f"Now:\n{bullets(dict.fromkeys(lines))}"] if lines else []
 
 
 def join_text(report: JoinReport, *, in_full: bool) -> str:
