@@ -77,7 +77,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --at yesterday --cluster-name control-plane-1
     # a new host: certificates, manifests and data
     sudo backstay recover --from s3://bucket/etcd --identity recovery-kit.txt
-    # after `kubeadm reset` and `kubeadm init`: the data, the CAs and the flags
+    # after the control plane was reinstalled: the data, the CAs and the flags
     sudo backstay recover --yes --identity operator.key
     # after a power cut
     sudo backstay recover --resume
