@@ -19,6 +19,7 @@ import pytest
 from backstay import errors, open_source
 from backstay.backups.copy.verified_copy import VerifiedCopy
 from backstay.blobs.local import LocalStore
+from backstay.cli.commands.config import add as config_add
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.repository.notes.forwarding import put_forwarding
@@ -188,6 +189,14 @@ def test_a_conflicting_edit_prevents_the_switch(copies: TwoCopies, edit: str) ->
     assert switch_while(copies, lambda: copies.hosts.config.write_text(edited)).status == 2
     assert copies.hosts.config.read_text() == edited
     assert not list(copies.root.glob("near/moved/*"))
+
+
+@pytest.mark.extended
+def test_a_slower_config_add_does_not_undo_a_switch(copies: TwoCopies) -> None:
+    with once_before(config_add, "make_repository", lambda: switch(copies)):
+        copies.hosts.must("config", "add", "--to", f"third={copies.root / 'third'}")
+    assert location(copies) == "new"
+    assert location(copies, "third") == "third"
 
 
 @pytest.mark.extended

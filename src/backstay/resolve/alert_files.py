@@ -20,6 +20,7 @@ from backstay.config.parser import read
 from backstay.config.template import with_receivers
 from backstay.durable import LocalDisk, rewrite
 from backstay.errors.suggest import advice
+from backstay.resolve.change_lock import locked_directory
 from backstay.resolve.secret_directory import save_secret, secret_directory
 from backstay.telemetry import Reporter
 from backstay.text.encoding import decode_text
@@ -99,13 +100,14 @@ def replace_receivers(text: str, settings: Sequence[str]) -> str:
 
 def protect_receivers(file: Path, state: Path, reporter: Reporter) -> None:
     """Move the secret receivers of the configuration `file` into separate files. Raises the errors of writing."""
-    text = decode_text(file.read_bytes())
-    settings = read(text.encode()).require(str(file)).receivers
-    plan = plan_alert_files(settings, secret_directory(file, state))
-    if plan.settings == settings:
-        return
-    plan.save(state, reporter)
-    rewrite(LocalDisk(), file.resolve(), with_receivers(text, plan.settings).encode())
+    with locked_directory(file.resolve().parent):
+        text = decode_text(file.read_bytes())
+        settings = read(text.encode()).require(str(file)).receivers
+        plan = plan_alert_files(settings, secret_directory(file, state))
+        if plan.settings == settings:
+            return
+        plan.save(state, reporter)
+        rewrite(LocalDisk(), file.resolve(), with_receivers(text, plan.settings).encode())
     reporter.note(
         f"{file} no longer contains the secret alert receivers. If other people could read it, or it was ever committed to git, "
         "replace those webhook URLs"

@@ -20,6 +20,7 @@ from backstay.config.template import with_repository
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.git_trees import require_outside_git
 from backstay.errors.suggest import advice
+from backstay.resolve.change_lock import locked_directory
 from backstay.resolve.clusters import host_root
 from backstay.resolve.configured_keys import setup_keys
 from backstay.resolve.kits import kit_file_name
@@ -120,7 +121,8 @@ def command(
             location, existing.applied_to(options), access, call.reporting, save_kit, served=existing.served
         )
         credentials.save(call.reporting)  # first, because the timer uses the new repository at once
-        rewrite(LocalDisk(), file, text.encode())
+        with locked_directory(file.parent):  # an editor or `copy --switch` may have changed the file in the meantime
+            rewrite(LocalDisk(), file, _extended_text(file, chosen.name, name, location, model.identity).encode())
         tell_shared_disk({name: location}, host_root(call.environment), call.reporting)
         rows.append(("Move away", f"{kit} is for emergencies: print it and lock it away"))
         ending = "\n  ".join(["Next:", *next_commands(given_file, chosen.name, credentials.unsaved)])
