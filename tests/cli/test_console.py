@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import http.client
 import json
 import re
 import signal
@@ -19,24 +18,12 @@ import pytest
 from tests.support.backups.past_cluster import past_cluster
 from tests.support.backups.sample_repository import Cluster
 from tests.support.commands.repository_cli import RepositoryCli
-from tests.support.console.console_server import served
+from tests.support.console.console_server import browser_like, served
 
 
 @pytest.fixture
 def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
     return RepositoryCli(tmp_path, capsys)
-
-
-def browser_like(port: int) -> urllib.request.OpenerDirector:
-    """A client that keeps cookies and, like a browser, connects to 127.0.0.1 for every name below localhost."""
-
-    class Loopback(urllib.request.HTTPHandler):
-        def http_open(self, req: urllib.request.Request) -> http.client.HTTPResponse:
-            return self.do_open(lambda _, **options: http.client.HTTPConnection("127.0.0.1", port, **options), req)
-
-    return urllib.request.build_opener(
-        urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor(), Loopback()
-    )
 
 
 def finished_page(opener: urllib.request.OpenerDirector, url: str) -> str:
@@ -63,7 +50,7 @@ def test_it_prints_a_link_serves_a_file_and_ends_quietly(tmp_path: Path) -> None
         told = json.loads(process.stdout.readline())
         assert re.match(rf"http://\w+\.localhost:{told['port']}/\?token=", told["url"])
         assert f"{told['port']}:127.0.0.1:{told['port']} -p 2222 op@" in told["tunnel"]
-        opener = browser_like(told["port"])
+        opener = browser_like()
         with opener.open(told["url"], timeout=60) as page:
             assert "/settings/limit" in page.read().decode()
         assert "/?token=" in json.loads(process.stderr.readline())["url"]
@@ -90,7 +77,7 @@ def test_a_key_opens_backups_and_downloads_and_appears_on_no_page(cli: Repositor
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment) as process:
         assert process.stdout is not None
         told = json.loads(process.stdout.readline())
-        opener = browser_like(told["port"])
+        opener = browser_like()
         base = told["url"].partition("/?")[0]
         try:
             targets = (told["url"], f"{base}/shop/keys", f"{base}/shop/keys?as=json")

@@ -169,7 +169,7 @@ def test_the_link_of_the_demo_and_the_pages_behind_it_agree_with_kube_lost(brows
             assert console.stdout is not None
             try:
                 page = browser.open(
-                    next(url[0] for line in console.stdout if (url := re.search(r"http://127\S+", line)))
+                    next(url[0] for line in console.stdout if (url := re.search(r"http://\w+\.localhost\S+", line)))
                 )
                 options = (
                     "--from",

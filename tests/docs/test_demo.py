@@ -11,13 +11,13 @@ import shutil
 import signal
 import subprocess
 import sys
-import urllib.request
 from pathlib import Path
 
 import pytest
 
 from backstay.lab.demo import STORY, TO_TRY, command_of, sample_cluster
 from tests.support.console.console_pages import text_of
+from tests.support.console.console_server import browser_like
 from tests.support.harness import peers
 
 DEMO = [sys.executable, "-m", "backstay", "demo"]
@@ -56,8 +56,8 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
             assert re.search(r"new-key +Opaque", seen) and "OK: " in seen.partition("objects restored")[2]
             assert not re.search("[0-9a-f]{16}", seen.partition("In another terminal")[0])
             assert "objects restored" in seen
-            (link,) = re.findall(r"http://127\S+", seen)
-            browser = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor())
+            (link,) = re.findall(r"http://\w+\.localhost\S+", seen)
+            browser = browser_like()
             while True:  # a slow page first asks the browser to come again
                 with browser.open(link) as answer:
                     page, link = answer.read().decode(), answer.url

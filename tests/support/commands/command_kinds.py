@@ -21,7 +21,7 @@ _READING = (
     r"(docker|podman|nerdctl|crictl) (logs|ps|inspect|images|info)",
     r"kubectl (-n \S+ )?(get|describe|logs|port-forward|exec .* -- etcdctl member list)|oc (get|adm wait-for-stable-cluster)",
     r"talosctl (-n \S+ )?(get|logs|service etcd$)",
-    r"kubeadm certs check-expiration|etcdctl (member list|endpoint|alarm list)",
+    r"kubeadm certs check-expiration|etcdctl (get|member list|endpoint|alarm list)",
     r"iptables -[SL]|nft list|ufw status|firewall-cmd --list-\S+",
     r"ssh -N|ssh \S+$|export|cd",
 )

@@ -49,7 +49,9 @@ def picture_of_demo() -> None:
         ) as console:
             assert console.stdout is not None
             try:
-                link = next(found[0] for line in console.stdout if (found := re.search(r"http://127\S+", line)))
+                link = next(
+                    found[0] for line in console.stdout if (found := re.search(r"http://\w+\.localhost\S+", line))
+                )
                 with Browser() as browser:
                     page = browser.open(link, width=1200, height=720)
                     page.evaluate(WITHOUT_TEMPORARY_PATHS)

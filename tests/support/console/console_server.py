@@ -11,10 +11,11 @@ import http.client
 import subprocess
 import sys
 import threading
+import urllib.request
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from backstay.console.responses import Options
 from backstay.console.server import Console
@@ -71,6 +72,21 @@ class ConsoleClient:
                 connection.close()
             if found.status != http.HTTPStatus.ACCEPTED:
                 return Answer(found.status, dict(found.getheaders()), body)
+
+
+def browser_like() -> urllib.request.OpenerDirector:
+    """A client that keeps cookies and, like a browser, connects to 127.0.0.1 for every name below localhost."""
+
+    def connect(host: str, **options: Any) -> http.client.HTTPConnection:
+        return http.client.HTTPConnection("127.0.0.1", int(host.rpartition(":")[2]), **options)
+
+    class Loopback(urllib.request.HTTPHandler):
+        def http_open(self, req: urllib.request.Request) -> http.client.HTTPResponse:
+            return self.do_open(connect, req)
+
+    return urllib.request.build_opener(
+        urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor(), Loopback()
+    )
 
 
 def site_of(source: Path, state: Path, *, show_secrets: bool = False) -> Site:

@@ -16,7 +16,7 @@ from backstay.doctor.rule import Advice, Rule, check
 from backstay.doctor.saved_backup import SavedBackup
 from backstay.doctor.subjects import api_server, installation, kubelet, tls
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, Command, suggest
+from backstay.errors.suggest import OWN, Command, fragment, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.host.bootstrap_guard_manifest import guarded_manifest
 from backstay.host.control_plane import API_SERVER, ETCD
@@ -123,7 +123,7 @@ def _advise(facts: Facts, proof: Finding) -> Advice:
 
 def with_identity(command: Command) -> Command:
     """Add --identity to `command`, for a backup that the host cannot decrypt by itself."""
-    return suggest(OWN, "{}{}", command, _IDENTITY, note=_WHERE_IS_THE_KEY)
+    return fragment("{}{}", command, _IDENTITY, note=_WHERE_IS_THE_KEY)
 
 
 def fix_with_identity(cause: str) -> Command:

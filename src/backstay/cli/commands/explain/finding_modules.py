@@ -31,6 +31,8 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.doctor.subjects.administrators",
     "backstay.doctor.subjects.api_server",
     "backstay.doctor.subjects.backups",
+    "backstay.doctor.subjects.encryption",
+    "backstay.doctor.subjects.saved_files",
     "backstay.doctor.subjects.data",
     "backstay.doctor.subjects.disk",
     "backstay.doctor.subjects.installation",

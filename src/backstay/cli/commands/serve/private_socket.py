@@ -27,6 +27,6 @@ def connection_help(url: str) -> str:
     return (
         "Serving the backup on a socket that other users cannot open. To connect:\n"
         f"  {suggest(OWN, 'backstay keys live --endpoints {}', url)}\n"
-        f"  {suggest(READ_ONLY, 'etcdctl --endpoints {} get / --prefix --keys-only', url)}\n"
+        f"  {suggest(READ_ONLY, 'etcdctl get / --prefix --keys-only --endpoints {}', url)}\n"
         "To use a TCP port instead, add --listen-client-urls."
     )
