@@ -17,7 +17,7 @@ from tests.support.backups.protected_host import ProtectedHost
 from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import PKI, ControlPlane
 from tests.support.incidents.followed_advice import SKIPPED
-from tests.support.kubernetes.encrypted_values import configuration, secrets
+from tests.support.kubernetes.encrypted_values import PLAIN, configuration, secrets
 
 FILE = f"{PKI}/encryption.yaml"
 OLD = "aescbc:key:a"
@@ -103,7 +103,7 @@ def test_a_rotation_that_keeps_the_old_key_is_healthy(host: ProtectedHost) -> No
 @pytest.mark.extended
 def test_a_key_that_no_backup_contains_is_not_promised(host: ProtectedHost) -> None:
     host.plane.path(FILE).write_text(configuration("aesgcm:next:c", OLD))
-    store(host, secrets("aesgcm:unsaved:d", 2))
+    store(host, [*secrets("aesgcm:unsaved:d", 2), (b"/registry/secrets/shop/plain", PLAIN)])
 
     answer = doctor(host)
 
@@ -121,3 +121,56 @@ def test_without_the_flag_the_saved_manifest_is_fetched(host: ProtectedHost) -> 
 
     assert answer["cause"] == CAUSE
     assert f"--at {backup['id']} --companions" in answer["next_command"]
+
+
+@pytest.mark.extended
+def test_an_api_server_that_may_hold_the_only_copy_of_a_key_is_not_restarted(host: ProtectedHost) -> None:
+    unsaved = secrets("aesgcm:unsaved:d", 2)
+    store(host, unsaved)
+    host.plane.path(FILE).unlink()
+
+    answer = doctor(host)
+    assert (answer["cause"], answer["repair"]) == (CAUSE, None)
+    assert unsaved[0][0].decode() in host.out
+    assert host.run("doctor", *SKIPPED, "--fix", "--cause", CAUSE, "--yes") != 0
+    assert not host.plane.path(FILE).exists()
+
+    given_up = json.dumps([key.decode() for key, _ in unsaved])
+    host.config.write_text(host.config.read_text() + f"given_up = {given_up}\n")
+    assert doctor(host, "--fix", "--cause", CAUSE, "--yes")["outcome"]["state"] == "repaired"
+
+
+@pytest.mark.extended
+def test_values_from_before_the_encryption_are_readable_after_the_repair(host: ProtectedHost) -> None:
+    store(host, [(b"/registry/secrets/shop/plain", PLAIN)])
+    host.plane.path(FILE).write_text(configuration("aesgcm:next:c"))
+    store(host, secrets("aesgcm:next:c"))
+
+    assert doctor(host, "--fix", "--cause", CAUSE, "--yes")["outcome"]["state"] == "repaired"
+    assert readable_secrets(host) == 6
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("resource", ["secrets", "configmaps"])
+def test_encrypted_values_between_plain_ones_are_found(resource: str, host: ProtectedHost) -> None:
+    directory = f"/registry/{resource}/shop"
+    host.plane.path(FILE).write_text(configuration(OLD, "identity", resources=("secrets", "configmaps")))
+    store(host, [(f"{directory}/oldest".encode(), PLAIN)])
+    store(host, secrets(OLD, 3, "/registry/secrets/old") + secrets(OLD, 3, directory))
+    assert host.run("run", "--now") == 0, host.err
+    host.plane.path(FILE).write_text(configuration("identity", "aesgcm:next:c"))
+    store(host, [(f"{directory}/newest".encode(), PLAIN)])
+
+    assert doctor(host)["cause"] == CAUSE
+    assert doctor(host, "--fix", "--cause", CAUSE, "--yes")["outcome"]["state"] == "repaired"
+    assert readable_secrets(host) >= 3
+
+
+@pytest.mark.extended
+def test_a_new_key_that_was_never_used_does_not_encrypt_after_the_repair(host: ProtectedHost) -> None:
+    host.plane.path(FILE).write_text(configuration("aesgcm:next:c"))
+
+    doctor(host, "--fix", "--cause", CAUSE, "--yes")
+
+    keys = keys_of(read_configuration(host.plane.path(FILE).read_text(), FILE), "secrets")
+    assert [key.name for key in keys] == ["key", "next"], "the other hosts could not read new Secrets"

@@ -48,23 +48,40 @@ def lost_keys(
         return None  # the API server's log shows the mistake, and the file may contain a key that is in no backup
 
     with LiveSource(Client(facts.options)) as cluster:
-        values = [
-            value
-            for value in encrypted_values(cluster, host.etcd_prefix)
-            if label_of(value.item.value).startswith(_LOCAL_KEYS) and key_text(value.item.key) not in given_up
-        ]
-    find_unreadable = cache(partial(_without_key, values))
+
+        def compare(*saved: str) -> LostKeys | None:
+            found = encrypted_values(cluster, host.etcd_prefix, [_decryption(text) for text in (present, *saved)])
+            values = [value for value in found if key_text(value.item.key) not in given_up]
+            return _compare(host, present, values, read_backups)
+
+        lost = compare()
+        if lost is not None and isinstance(lost.backup, SavedBackup) and lost.backup.files is not None:
+            # The overwritten file may have covered more resources than the current one.
+            saved = list(_configurations_in(lost.backup, host.path))
+            if _resources_in(*saved) - _resources_in(present) - {"secrets"}:
+                return compare(*saved)
+        return lost
+
+
+def _compare(
+    host: HostKeys, present: str, stored: Sequence[EncryptedValue], read_backups: ReadBackups
+) -> LostKeys | None:
+    """Return what the configuration `present` is missing for the `stored` values, or None if no key is missing."""
+    values = [value for value in stored if label_of(value.item.value).startswith(_LOCAL_KEYS)]
+    plain = [value for value in stored if not label_of(value.item.value)]
+    # A plain value does not indicate a lost key, but the repaired file needs the provider `identity` for it.
+    find_unreadable = cache(partial(_without_key, [*values, *plain]))
     lost = LostKeys(
         path=host.path,
         etcd_prefix=host.etcd_prefix,
         is_file_missing=bool(host.path) and not present,
-        unreadable=find_unreadable(present),
+        unreadable=_encrypted(find_unreadable(present)),
         text=present,
     )
     if lost.unreadable or lost.is_file_missing:
         lost = _with_saved_keys(lost, find_unreadable, read_backups)
         if lost.text != present:
-            lost = replace(lost, text=_with_oldest_key_first(lost.text, values))
+            lost = replace(lost, text=_with_oldest_key_first(_with_used_key_first(lost.text, values), values))
     elif shadowed := _count_shadowed(present, values):
         lost = replace(lost, shadowed=shadowed)
     else:
@@ -101,14 +118,15 @@ def _with_saved_keys(lost: LostKeys, find_unreadable: FindUnreadable, read_backu
                     locked = backup
                 saved = list(_configurations_in(backup, lost.path))
                 text = with_missing_keys(lost.text or saved[0], saved, find_unreadable) if saved else lost.text
-                if text != lost.text:
+                adds_key = _encrypted(find_unreadable(text)) != _encrypted(find_unreadable(lost.text))
+                if adds_key or (text and not lost.text):
                     lost = replace(lost, text=text, backup=backup)
                 if lost.text and not find_unreadable(lost.text):
                     return lost
     except errors.BackstayError as problem:
         if lost.backup is None and locked is None:
             return replace(lost, backup=Unknown("which backup contains the key", str(problem)))
-    return replace(lost, backup=locked or lost.backup, still_unreadable=find_unreadable(lost.text))
+    return replace(lost, backup=locked or lost.backup, still_unreadable=_encrypted(find_unreadable(lost.text)))
 
 
 def _configurations_in(backup: SavedBackup, path: str) -> Iterator[str]:
@@ -131,9 +149,29 @@ def _without_key(values: Sequence[EncryptedValue], text: str) -> tuple[ValueGrou
     )
 
 
+def _encrypted(groups: Sequence[ValueGroup]) -> tuple[ValueGroup, ...]:
+    return tuple(group for group in groups if group.label)
+
+
 def _count_shadowed(text: str, values: Sequence[EncryptedValue]) -> int:
     decryption = _decryption(text)
     return sum(encrypted_again(decryption, resource, item) is not None for resource, item in values)
+
+
+def _with_used_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
+    """If the first key has not encrypted any value, let the key of the newest value encrypt new values.
+
+    The other hosts may not have the unused key, and one value that they cannot decrypt makes them fail too.
+    """
+    newest = {resource: item for resource, item in sorted(values, key=lambda value: value.item.mod_revision)}
+    decryption = _decryption(text)
+    for resource, item in newest.items():
+        first = keys_of(decryption, resource)[0]
+        is_used = any(first.has_written(value.item.key, value.item.value) for value in values)
+        key = key_of(decryption, resource, item)
+        if first.secret and not is_used and key is not None:
+            text = with_key(text, resource, key, is_first=True)
+    return text
 
 
 def _with_oldest_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
@@ -150,6 +188,10 @@ def _with_oldest_key_first(text: str, values: Sequence[EncryptedValue]) -> str:
         if key is not None and is_rival and has_same_names(decryption, resource):
             text = with_key(text, resource, key, is_first=True)
     return text
+
+
+def _resources_in(*texts: str) -> set[str]:
+    return {resource for text in texts for resource, _ in _decryption(text).resources()}
 
 
 def _decryption(text: str) -> Decryption:

@@ -555,7 +555,7 @@ class EncryptAgain(Step):
         decryption = read_configuration(text_of(self.path) or "", str(self.path))
         client = Client(machine.cluster, clock=machine.clock)
         with LiveSource(client) as cluster:
-            for resource, item in encrypted_values(cluster, self.etcd_prefix):
+            for resource, item in encrypted_values(cluster, self.etcd_prefix, [decryption]):
                 if (value := encrypted_again(decryption, resource, item)) is not None:
                     is_unchanged = Compare.mod_revision(item.key, "=", item.mod_revision)
                     client.kv.txn((is_unchanged,), (Operation.put(item.key, value, lease=item.lease),))

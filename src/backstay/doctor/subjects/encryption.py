@@ -13,11 +13,12 @@ from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.saved_backup import SavedBackup
 from backstay.doctor.subjects.saved_files import fix_with_identity, with_identity
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, Command, suggest
 from backstay.errors.unknown import Unknown
 from backstay.host.discovery import HostFiles
 from backstay.kube.encryption.readability import Outcome, ValueGroup
-from backstay.text.plural import counted
+from backstay.sources import key_text
+from backstay.text.plural import counted, enumerated
 
 KEY_MISSING = declare(
     "encryption-key-missing",
@@ -28,6 +29,8 @@ KEY_MISSING = declare(
     "control-plane host or in your installer's inventory, and add its key to the current file. Keep the current key, because newer "
     "objects need it",
 )
+
+_MOST_NAMED = 4
 
 
 @check("encryption", "whether the API server has the keys for etcd's encrypted values")
@@ -101,6 +104,8 @@ def key_missing(facts: Facts, proof: Finding) -> Advice:
         return _restore_flag(lost.backup)
     if lost.backup.files is None:
         return fix_with_identity(KEY_MISSING.code)
+    if lost.still_unreadable:
+        return _find_other_key(lost.backup, lost.still_unreadable)
     what = "restore the saved keys" if lost.is_file_missing else "add the saved key, keeping the current keys,"
     write = RestoreFile.of(what, file.resolve(), lost.text, 0o600)
     steps: tuple[Step, ...] = (write, service.restart_api_server(facts.api_server), *encrypt_again)
@@ -113,5 +118,22 @@ def _restore_flag(backup: SavedBackup) -> Decision:
         "copy --encryption-provider-config and its volume from the saved manifest or unit of the API server to the current one, "
         "and run doctor again. The next command writes the saved files to a new directory"
     )
+    return Decision(task, _fetch_files(backup))
+
+
+def _find_other_key(backup: SavedBackup, groups: Sequence[ValueGroup]) -> Decision:
+    """The repair would restart the API server, whose memory may hold the only copy of a key that is in no backup."""
+    etcd_keys = [key_text(key) for group in groups for key in group.etcd_keys]
+    if len(etcd_keys) > _MOST_NAMED:
+        etcd_keys[_MOST_NAMED - 1 :] = [counted(len(etcd_keys) - _MOST_NAMED + 1, "other object")]
+    task = (
+        f"do not restart the API server, because it may hold the only copy of the key for {enumerated(etcd_keys)}. "
+        "Copy that key from another control-plane host, or export these objects with kubectl and add their etcd keys to "
+        "`given_up` in backstay.toml. Then run doctor again. The next command writes the saved files to a new directory"
+    )
+    return Decision(task, _fetch_files(backup))
+
+
+def _fetch_files(backup: SavedBackup) -> Command:
     fetch = suggest(OWN, "sudo backstay restore {} --at {} --companions saved-files/", backup.repository, backup.id)
-    return Decision(task, with_identity(fetch) if backup.files is None else fetch)
+    return with_identity(fetch) if backup.files is None else fetch

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from backstay.formats.mvcc import KeyValue
+from backstay.kube.encryption.decryption import Decryption
 from backstay.kube.envelope import ENCRYPTED_MAGIC
 from backstay.kube.keys import Layout
 from backstay.sources.selection import Selection
@@ -21,10 +22,11 @@ class EncryptedValue(NamedTuple):
     item: KeyValue
 
 
-def encrypted_values(cluster: Source, prefix: str) -> Iterator[EncryptedValue]:
-    """Yield the encrypted values below the API server's `prefix`.
+def encrypted_values(cluster: Source, prefix: str, configurations: Sequence[Decryption]) -> Iterator[EncryptedValue]:
+    """Yield the encrypted values below the API server's `prefix`, and one plain value of each resource that was read and has any.
 
-    To limit the load on etcd, a resource is read only if its oldest or its newest value is encrypted.
+    To limit the load on etcd, a resource other than Secrets is read only if one of the `configurations` covers it, or if its oldest
+    or its newest value is encrypted.
     """
     layout = Layout([prefix])
     entries = defaultdict[str, list[Entry]](list)
@@ -32,11 +34,22 @@ def encrypted_values(cluster: Source, prefix: str) -> Iterator[EncryptedValue]:
         if (identity := layout.identify(entry.key)) is not None:
             entries[identity.group_resource].append(entry)
     for resource, found in entries.items():
-        found.sort(key=lambda entry: entry.mod_revision)
-        samples = map(cluster.get, {found[0].key, found[-1].key})
-        if not any(sample is not None and sample.value.startswith(ENCRYPTED_MAGIC) for sample in samples):
+        is_covered = resource == "secrets" or any(one.providers(resource) for one in configurations)
+        if not is_covered and not _has_encrypted_sample(cluster, found):
             continue
         keys = {entry.key for entry in found}
+        has_plain_value = False
         for item in cluster.items(Selection(os.path.commonpath(list(keys)))):
-            if item.key in keys and item.value.startswith(ENCRYPTED_MAGIC):
+            if item.key not in keys:
+                continue
+            if item.value.startswith(ENCRYPTED_MAGIC):
                 yield EncryptedValue(resource, item)
+            elif not has_plain_value:
+                has_plain_value = True
+                yield EncryptedValue(resource, item)
+
+
+def _has_encrypted_sample(cluster: Source, entries: Sequence[Entry]) -> bool:
+    by_age = sorted(entries, key=lambda entry: entry.mod_revision)
+    samples = map(cluster.get, {by_age[0].key, by_age[-1].key})
+    return any(sample is not None and sample.value.startswith(ENCRYPTED_MAGIC) for sample in samples)
