@@ -260,6 +260,8 @@ def day_30(host: Host) -> Iterator[tuple[str, str]]:
         if night < NIGHTS:
             host.do("backup near --cluster payments-fra" + (" --tag before-upgrade" if night == 21 else ""))
             host.do("verify near")
+        if night == 1:
+            host.do(f"recipient test near {KEY} --root-key recovery-near.txt --state-dir laptop")
     yield "run", host.screen("run --dry-run", "run --once", "run --once")
     host.now += timedelta(hours=14, minutes=19)
     host.do("run --once")

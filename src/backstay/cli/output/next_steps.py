@@ -6,7 +6,6 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import bullets
 from backstay.config.search_path import NAME
 from backstay.errors.suggest import OWN, Command, options, suggest
@@ -39,5 +38,7 @@ def next_commands(
 def keys_advice(descriptions: Sequence[str]) -> str:
     """Return the paragraph that lists new key files, and explains how to move them off the host safely."""
     test = suggest(OWN, "sudo backstay recipient test --identity -")
-    steps = f"Once a backup exists, test your copy with `{test}`, and only then delete the originals."
-    return f"These keys must leave this host:\n{bullets(descriptions)}\n{paragraph(steps, indent='')}"
+    return (
+        "These keys must leave this host. Copy them, and delete them only after\n"
+        f"`{test}` has accepted your copy:\n{bullets(descriptions)}"
+    )

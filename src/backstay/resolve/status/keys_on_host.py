@@ -36,9 +36,7 @@ _AFTER_DELETION = (
     "run `backstay config init` with new locations, because the existing backups cannot be decrypted without this host. To "
     f"acknowledge the risk instead, {_ACKNOWLEDGE}"
 )
-_AFTER_TEST = (
-    "a copy has been tested, so delete these files: an attacker on this host could decrypt every backup with them"
-)
+_AFTER_TEST = "delete each of these files once you have tested its copy, because an attacker on this host could use it"
 
 
 def keys_on_host(

@@ -518,7 +518,7 @@ def _as_text(call: Call, setup: _Setup, following: Sequence[Command], undeletabl
     rows += [*effect, ("This host", f"tests a restore daily; {deletes}")]
     kit, *same = setup.keys.recovery.values()
     away = [
-        f"{setup.keys.operator} opens every backup: move it to where you restore, and keep a copy",
+        f"{setup.keys.operator} opens every backup: keep it where you restore",
         f"{kit} is for emergencies: print it and lock it away",
         *(f"{path} is the same recovery kit: move it away too, or delete it" for path in same),
     ]
