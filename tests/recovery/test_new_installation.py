@@ -35,6 +35,9 @@ QUOTA = "--quota-backend-bytes=4000000000"
 OF_KUBEADM = (
     "/registry/configmaps/kube-system/kubeadm-config",
     "/registry/deployments/kube-system/coredns",
+    "/registry/clusterrolebindings/kubeadm:cluster-admins",
+    "/registry/roles/kube-system/kube-proxy",
+    "/registry/pods/kube-system/kube-vip-cp1",
     "/registry/secrets/kube-system/bootstrap-token-abc123",
 )
 
@@ -132,7 +135,13 @@ def test_an_operator_is_asked_only_once(host: ProtectedHost) -> None:
 
 
 @pytest.mark.parametrize(
-    "key", ["/registry/deployments/shop/web", "/registry/secrets/kube-system/own", "/registry/minions/worker"]
+    "key",
+    [
+        "/registry/deployments/shop/web",
+        "/registry/secrets/kube-system/own",
+        "/registry/minions/worker",
+        "/registry/clusterrolebindings/developers",
+    ],
 )
 def test_yes_alone_does_not_install_the_saved_ca_on_a_new_cluster_that_is_in_use(key: str, host: ProtectedHost) -> None:
     plane = host.plane
@@ -308,6 +317,36 @@ def test_yes_alone_stops_after_a_rotation_that_no_backup_contains(is_emptied: bo
     assert host.run("recover", "--yes", "--at", latest, "--cluster-name", "cp1") == ExitStatus.USAGE, host.err
     assert "--pki keep" in host.err
     assert read_files(plane.root) == rotated
+
+
+def test_yes_alone_does_not_install_a_ca_that_was_rotated_before_the_reinstallation(host: ProtectedHost) -> None:
+    plane = host.plane
+    host.json("recover", "--yes")
+    before_rotation = host.json("backup", "near", "--with-companions", "kubeadm")["id"]
+    write_files(plane.root, ClusterKeys().files(plane.name, plane.ports.api_server))
+    put(plane, "/registry/secrets/shop/later")
+    host.json("backup", "near", "--with-companions", "kubeadm")
+    install([plane], ClusterKeys())
+    new_files = read_files(plane.root)
+    assert host.run("recover", "--yes", "--at", before_rotation) == ExitStatus.USAGE, host.err
+    assert "was replaced" in host.err and "--pki keep" in host.err
+    assert read_files(plane.root) == new_files
+
+
+def test_yes_alone_does_not_replace_the_ca_of_a_later_cluster_that_has_lost_its_data(host: ProtectedHost) -> None:
+    plane = host.plane
+    (first,) = host.json("list")
+    put(plane, *OF_KUBEADM, "/registry/deployments/shop/web")
+    host.run("backup", "near", "--with-companions", "kubeadm")
+    plane.kubelet.pause()
+    plane.kubelet.kill_all()
+    shutil.rmtree(plane.data / "member")
+    plane.kubelet.go_on()
+    plane.wait_ready()
+    files = read_files(plane.root)
+    assert host.run("recover", "--yes", "--at", first["id"]) == ExitStatus.USAGE, host.err
+    assert "--pki keep" in host.err
+    assert read_files(plane.root) == files
 
 
 def back_up_three(hosts: Hosts, place: Path) -> tuple[str | Path, ...]:

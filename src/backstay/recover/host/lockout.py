@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
@@ -95,6 +95,8 @@ class HostEvidence:
     """The saved CAs and signing keys that it still has. `kubeadm init` after a reset replaces all of them."""
     unread_backups: Sequence[str] = ()
     """The backups that may contain its CA, but could not be checked."""
+    successors: Sequence[str] = ()
+    """The backups which show that the saved CA was replaced, and that a cluster was in use with its successor."""
     absent_hosts: Sequence[str] = ()
     """The control-plane hosts that the plan does not cover."""
 
@@ -106,6 +108,8 @@ class HostEvidence:
             return f"etcd on {self.name} does not hold a new, unused cluster"
         if self.kept_keys:
             return f"{self.name} still has the saved {self.kept_keys[0]}, so its other keys may have been rotated"
+        if self.successors:
+            return f"the saved CA was replaced, as {self.successors[0]} shows"
         if self.unread_backups:
             return f"{self.unread_backups[0]} could not be checked for a CA rotation"
         if self.absent_hosts:
@@ -137,15 +141,16 @@ def find_lockout(
     if not replaced:
         return Lockout(notices=_lost_flags(source, comparison, saved.files, files))
     change = ControlPlaneChange({}) if isinstance(host, ManualHost) else change_on(host, files, saved, now)
-    holders, unread = _backups_with_present_keys(source, comparison, list(replaced), files)
+    history = _key_history(source, comparison, saved.files, list(replaced), files)
     # After `--pki keep`, backups contain the saved data beside the keys of the new installation. That is not a rotation.
-    is_rotated = bool(holders) and awaited_pki(host, LocalDisk(), now) is None
+    is_rotated = bool(history.holders) and awaited_pki(host, LocalDisk(), now) is None
     evidence = HostEvidence(
         name=name,
         saved_names=[member.name for member in members],
         is_unused=comparison.has_new_cluster(source.state),
         kept_keys=kept_keys(saved.files, files),
-        unread_backups=unread,
+        unread_backups=history.unread,
+        successors=history.successors,
         absent_hosts=absent_hosts,
     )
     doubt = "" if is_rotated else evidence.why_not_reinstalled()
@@ -213,29 +218,50 @@ def _present_keys(path: str, files: HostFiles) -> bytes:
     return content
 
 
-def _backups_with_present_keys(
-    source: Reading, comparison: SourceComparison, paths: Sequence[str], files: HostFiles
-) -> tuple[list[str], list[str]]:
-    """Return the backups from before the history break that contain the host's keys, and those that could not be checked."""
-    holders: list[str] = []
-    unread: list[str] = []
+@dataclass(frozen=True, slots=True)
+class _KeyHistory:
+    """The titles of the backups that contradict a reinstallation."""
+
+    holders: list[str] = field(default_factory=list)
+    """They are from before the history break, and contain the host's keys."""
+    successors: list[str] = field(default_factory=list)
+    """They continue the source with other keys, or belong to another cluster that was in use with the host's keys."""
+    unread: list[str] = field(default_factory=list)
+    """They could not be checked."""
+
+
+def _key_history(
+    source: Reading, comparison: SourceComparison, saved: Files, paths: Sequence[str], files: HostFiles
+) -> _KeyHistory:
+    """Search the backups for the host's keys, and for keys that have replaced the `saved` ones."""
+    history = _KeyHistory()
     authorities = [path for path in paths if path.endswith(_AUTHORITIES)] or paths
     backups = [one for one in comparison.reader.candidates if one.kind is Kind.BACKUP and one.backup is None]
     comparison.add(backup.newest for backup in backups if not backup.is_last_resort)
     for backup in backups:
         state = comparison.states.get(backup.newest)
         relation = Relation.UNKNOWN if state is None else state.relation_to(source.state)
-        if relation is Relation.UNRELATED or (not relation.contains and comparison.is_unused(backup.newest)):
+        if not relation.contains and comparison.is_unused(backup.newest):
             continue  # a backup of the new installation
+        # The source has the old CA, so only a later backup can contain its successor.
+        is_later = backup.time is None or source.time is None or backup.time > source.time
         companions = caught(backup.companions)
         if isinstance(companions, BackstayError):
-            # The source has the old CA, so only a later backup can contain its successor.
-            if backup.time is None or source.time is None or backup.time > source.time:
-                unread.append(backup.title)
+            if is_later and relation is not Relation.UNRELATED:
+                history.unread.append(backup.title)
             continue
-        if _contains_keys(SavedControlPlane.of(companions).files, authorities, files):
-            (unread if relation is Relation.UNKNOWN else holders).append(backup.title)
-    return holders, unread
+        other = SavedControlPlane.of(companions).files
+        if not _contains_keys(other, authorities, files):
+            has_successor = any(has_other_keys(saved[path], other[path]) for path in authorities if path in other)
+            if has_successor and is_later and relation.contains:
+                history.successors.append(backup.title)
+        elif relation is Relation.UNRELATED:
+            history.successors.append(backup.title)
+        elif relation is Relation.UNKNOWN:
+            history.unread.append(backup.title)
+        else:
+            history.holders.append(backup.title)
+    return history
 
 
 def _contains_keys(saved: Files, paths: Sequence[str], files: HostFiles) -> bool:

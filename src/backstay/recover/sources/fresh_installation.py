@@ -24,6 +24,13 @@ _CREATED_BY_KUBEADM = re.compile(
     re.VERBOSE,
 )
 """The objects that kubeadm adds to those that every control plane creates."""
+_ALSO_OF_USERS = re.compile(rb"/registry/((cluster)?role(binding)?s|priorityclasses|pods)/")
+"""Users also create these resources, although a fingerprint attributes them to the control plane."""
+_BUILT_IN_NAME = re.compile(
+    rb"""(system:|kubeadm:|system-|coredns-|kube-proxy-).+
+    | admin | edit | view | cluster-admin | kube-proxy | extension-apiserver-authentication-reader""",
+    re.VERBOSE,
+)
 _MOST_OBJECTS = 50
 _USERS = (KeyKind.USER, KeyKind.USER_EXPIRING)
 
@@ -36,10 +43,15 @@ def may_be_fresh(state: Fingerprint) -> bool:
 
 def is_fresh(store: OpenedStore) -> bool:
     """Check whether `store` contains only what `kubeadm init` creates. A worker that has joined is a sign of use."""
-    control_plane = {_NODES + member.name.encode() for member in members_of(store)}
+    names = [member.name.encode() for member in members_of(store)]
+    control_plane = {_NODES + name for name in names}
+    static_pod_endings = tuple(b"-" + name for name in names)
     for key, _, _, _, lease, _ in StoredSource(store).key_fields(NEWEST):
         if key.startswith(_NODES) and key not in control_plane:
             return False
         if kind_of(key, lease) in _USERS and not _CREATED_BY_KUBEADM.fullmatch(key):
+            return False
+        is_static_pod = key.startswith(b"/registry/pods/") and key.endswith(static_pod_endings)
+        if _ALSO_OF_USERS.match(key) and not is_static_pod and not _BUILT_IN_NAME.fullmatch(key.rpartition(b"/")[2]):
             return False
     return True
