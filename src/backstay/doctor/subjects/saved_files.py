@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
 from backstay.backups.companions.paths import MANIFEST
+from backstay.backups.companions.places import keys_of
 from backstay.doctor import service
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts, MissingFile
 from backstay.doctor.repairs.steps import Repair, RestartPod, RestoreFile, Step
-from backstay.doctor.rule import Advice, Rule, check
+from backstay.doctor.rule import Advice, Decision, Rule, check
 from backstay.doctor.saved_backup import SavedBackup
 from backstay.doctor.subjects import api_server, installation, kubelet, tls
 from backstay.errors.findings import Finding, Severity, declare
@@ -24,6 +26,7 @@ from backstay.host.discovery import HostFiles, etcd_flags
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.discovery.urls import ADVERTISED, urls_of
 from backstay.recover.host.new_host import is_new
+from backstay.recover.host.pki_change import has_other_keys
 from backstay.repository.points.companions import CompanionFile
 from backstay.text.plural import counted, enumerated
 from backstay.verdict.state import FIRST_REVISION
@@ -114,11 +117,29 @@ def _advise(facts: Facts, proof: Finding) -> Advice:
         return with_identity(recover) if backup.files is None else recover
     if backup.files is None:
         return fix_with_identity(_cause(facts))
+    if (pair := next(_mismatched_pairs(backup, facts), None)) is not None:
+        return Decision(
+            f"the saved {pair[0]} does not match {pair[1]}, which was replaced after the backup. Issue a new certificate and "
+            "private key, for example with `kubeadm certs renew`, or copy a shared file from another control-plane host"
+        )
     try:
         restored = list(_restore_steps(backup, facts))
     except ValueError:  # the manifest has a form in which etcd's flags cannot be changed
         return suggest(OWN, "sudo backstay recover")
     return Repair(f"restore the missing files from the backup {backup}", (*restored, *_restart_steps(facts)))
+
+
+def _mismatched_pairs(backup: SavedBackup, facts: Facts) -> Iterator[tuple[str, str]]:
+    """Yield each missing certificate or key with its partner on the host, if the saved file does not match that partner."""
+    saved = {file.listed.path: file.content for file in backup.files or ()}
+    missing = {file.path for file in facts.missing_files}
+    pairs = [(path, key) for path in saved for key in keys_of(path) if key in saved and key != path]
+    for lost, kept in (*pairs, *((key, path) for path, key in pairs)):
+        if lost in missing and kept not in missing:
+            with contextlib.suppress(OSError, ValueError):
+                present = HostFiles(facts.root).read_bytes(kept)
+                if present != saved[kept] and has_other_keys(saved[lost], present):
+                    yield lost, kept
 
 
 def with_identity(command: Command) -> Command:
