@@ -159,3 +159,20 @@ def test_a_pod_reports_the_keys_that_were_created_on_its_node(setup: FreshSetup,
     (setup.root / "..data").symlink_to(tmp_path)
     setup.later(days=1)
     assert any("operator.key" in alert["text"] for alert in setup.hosts.alerts)
+
+
+@pytest.mark.extended
+def test_the_test_of_another_key_does_not_count_for_a_replaced_kit(setup: FreshSetup, tmp_path: Path) -> None:
+    setup.create()
+    safe = Path(shutil.copy(setup.kit, tmp_path))
+    assert setup.pipe(setup.key.read_text(), *TEST, "-").status == 0
+    delete_keys(setup.root)
+    assert not setup.findings(CODE)
+
+    setup.hosts.must("recipient", "replace", "recovery", "--root-key", safe, "--yes")
+    assert severity(setup) == "warning"
+    copy = (setup.root / "new-keys/recovery-kit.txt").read_text()
+    shutil.rmtree(setup.root / "new-keys")
+    assert severity(setup) == "warning"
+    assert setup.pipe(copy, *TEST, "-").status == 0
+    assert not setup.findings(CODE)

@@ -58,7 +58,7 @@ def keys_on_host(
     if os.path.islink(configuration_file.with_name("..data")):
         # In a ConfigMap, so this pod cannot see whether the files that were created on its node still exist.
         present.update(file.path for file in known)
-    has_tested_copy = _has_tested_copy(custody, encrypted)
+    has_tested_copy = _has_tested_copy(custody, encrypted, known)
     files = review(known, present, now, has_tested_copy=has_tested_copy)
     custody.update(known, files)
     reported = [file for file in files if file.is_reported]
@@ -81,12 +81,17 @@ def _key_files(
     return known, set(filter(os.path.isfile, paths))
 
 
-def _has_tested_copy(custody: KeyCustody, states: Sequence[CopyState]) -> bool:
-    """Check whether every repository has a current recipient with a tested copy. Test results expire, so they are remembered."""
+def _has_tested_copy(custody: KeyCustody, states: Sequence[CopyState], files: Sequence[KeyFile]) -> bool:
+    """Check whether every repository, and every set of new key files, has a current recipient with a tested copy.
+
+    The test of an older key does not show that a replaced key has a copy. Test results expire, so they are remembered.
+    """
     elsewhere = {recipient for state in states for recipient in state.tested_elsewhere}
     custody.remember_tested(elsewhere)
     tested = custody.tested() | elsewhere
-    return all(not tested.isdisjoint(state.recipients) for state in states)
+    current = {recipient for state in states for recipient in state.recipients}
+    of_files = filter(None, (current.intersection(file.recipients) for file in files))
+    return all(not tested.isdisjoint(recipients) for recipients in (*(state.recipients for state in states), *of_files))
 
 
 def _usual_paths(cluster: Cluster, configuration_file: Path, state: Path) -> set[str]:
