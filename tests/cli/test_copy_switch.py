@@ -470,3 +470,15 @@ def test_unchanged_objects_are_not_read_again_while_the_locks_are_held(
 
     assert switch_while(copies, hold_and_watch, "before the locks").status == 0
     assert {name.partition("/")[0] for name in checked} - {"record"} == {"holds"}
+
+
+@pytest.mark.parametrize("outer", ["near", "far", "link"])
+def test_a_location_inside_a_repository_is_refused(copies: TwoCopies, outer: str) -> None:
+    (copies.root / "link").symlink_to("near")
+    inner = copies.root / outer / "moved-here"
+    inner.mkdir()
+    said = switch(copies, to=f"{outer}/moved-here")
+    assert said.status == errors.ExitStatus.USAGE
+    assert "is inside" in said.err
+    assert location(copies) == "near"
+    assert not any(inner.iterdir())

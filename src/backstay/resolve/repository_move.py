@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
-from pathlib import Path
+from dataclasses import dataclass, replace
+from pathlib import Path, PurePosixPath
 
 from backstay import errors
 from backstay.backups.create.host_state import StateOfCopy
@@ -76,6 +76,14 @@ def plan_move(named: Named | None, target: str) -> Move:
             where=str(file),
             next_step="choose an empty location",
         )
+    for entry in named.configuration.repositories.values():
+        if not move.is_done and _is_inside(location, entry.location):
+            raise errors.USAGE.error(
+                f"{move.name} cannot move to `{location}`, because that is inside the location of {entry.name}",
+                where=str(file),
+                why=f"deleting or losing `{entry.location}` would delete the moved backups too",
+                next_step=f"choose an empty location outside `{entry.location}`",
+            )
     return move
 
 
@@ -135,6 +143,14 @@ def _is_same_location(first: str, second: str) -> bool:
     if one.scheme == other.scheme == "file":
         return os.path.realpath(one.path) == os.path.realpath(other.path)
     return one == other
+
+
+def _is_inside(inner: str, outer: str) -> bool:
+    """Check whether `inner` is a subdirectory of `outer`, or a longer prefix in the same bucket."""
+    one, other = map(parse_location, (inner, outer))
+    if one.scheme == other.scheme == "file":
+        return Path(os.path.realpath(other.path)) in Path(os.path.realpath(one.path)).parents
+    return replace(one, path=other.path) == other and PurePosixPath(other.path) in PurePosixPath(one.path).parents
 
 
 def adopt_copy(location: str, access: Access) -> None:
