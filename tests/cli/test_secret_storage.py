@@ -10,8 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from backstay.backups.agent.alert_references import resolve_receivers
 from backstay.backups.companions.collect import collect
 from backstay.host import systemd
+from backstay.resolve.alert_files import plan_alert_files
 from backstay.resolve.unit_variables import VariablesFile
 from backstay.telemetry import SilentReporter
 from tests.support.backups.fresh_setup import FreshSetup, fresh_setup
@@ -182,3 +184,10 @@ def test_credentials_stay_out_of_a_working_tree_in_etc(tmp_path: Path) -> None:
     assert file.read() == {"BACKSTAY_PASSWORD": "canary", "BACKSTAY_SMTP_PASSWORD": "second"}
     assert file.path.resolve().is_relative_to(tmp_path / "var/lib/backstay")
     assert file.path.stat().st_mode & 0o777 == 0o600
+
+
+def test_a_program_whose_arguments_span_several_lines_still_gets_alerts_after_the_move(tmp_path: Path) -> None:
+    program = "/bin/sh -c '\n  logger backup\n  notify --token abc'"
+    plan = plan_alert_files([program], tmp_path)
+    plan.save(tmp_path / "state", SilentReporter())
+    assert resolve_receivers(plan.settings) == resolve_receivers([program])

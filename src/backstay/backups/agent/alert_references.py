@@ -58,7 +58,8 @@ def read_reference(file: Path) -> str | Unresolved:
     """Return the receiver that `file` contains. The reason for a failure never quotes the contents."""
     try:
         text = decode_text(read_small(file)).strip()
-        if len(text.splitlines()) != 1:
+        is_program = text.startswith("/")  # its arguments may span several lines, as in backstay.toml
+        if len(text.splitlines()) != 1 and not is_program:
             return Unresolved(file, "the file must contain exactly one line")
         read_receiver(text)
     except OSError as problem:
