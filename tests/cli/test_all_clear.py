@@ -46,6 +46,7 @@ class World:
         schedule = f"{datetime.now(UTC) - timedelta(minutes=1):%H:%M}"
         init = ("config", "init", "--to", "near", "--to", "far", "--schedule", schedule, "--timezone", "UTC")
         assert self.run(*init, "--keep-last", "2")[0] == 0
+        self.edit("maintain = true", 'accept_warnings = ["keys-on-host"]\nmaintain = true')
         (root / PLAIN).mkdir()
         recipients = f'recipients = ["{identity_of(bytes(range(32))).public}"]'
         self.edit('"near", "far"', '"near", "far", "files"')

@@ -360,10 +360,10 @@ def test_the_set_up_of_an_earlier_release_can_be_repeated(day: Day) -> None:
 def test_a_set_up_that_cannot_keep_changes_says_what_is_at_risk(day: Day) -> None:
     day.set_up()
     cronjob = ("deploy", "cronjob", "--image", "backstay:test")
-    said = day.hosts.type(*cronjob, "--node", "cp1").err
+    said = day.hosts.type(*cronjob, "--node", "cp1", "--schedule", "*/5 * * * *").err
     assert "of changes are at risk" in said and "--schedule '*/2 * * * *'" in said
-    assert "lacks the state" in day.hosts.type(*cronjob, "--schedule", "*/2 * * * *").err
-    assert "warning" not in day.hosts.type(*cronjob, "--node", "cp1", "--schedule", "*/2 * * * *").err
+    assert "lacks the state" in day.hosts.type(*cronjob).err
+    assert "warning" not in day.hosts.type(*cronjob, "--node", "cp1").err
     recipient = next(word for word in day.hosts.key.read_text().split() if word.startswith("age1"))
     text = day.hosts.config.read_text().replace("identity =", f'form = "plain"\nrecipients = ["{recipient}"]\n#')
     day.hosts.config.write_text(text)
