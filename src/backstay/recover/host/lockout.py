@@ -8,7 +8,7 @@ by default. `saved_pki` installs the saved files.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
@@ -236,13 +236,7 @@ def _key_history(
     """Search the backups for the host's keys, and for keys that have replaced the `saved` ones."""
     history = _KeyHistory()
     authorities = [path for path in paths if path.endswith(_AUTHORITIES)] or paths
-    backups = [one for one in comparison.reader.candidates if one.kind is Kind.BACKUP and one.backup is None]
-    comparison.add(backup.newest for backup in backups if not backup.is_last_resort)
-    for backup in backups:
-        state = comparison.states.get(backup.newest)
-        relation = Relation.UNKNOWN if state is None else state.relation_to(source.state)
-        if not relation.contains and comparison.is_unused(backup.newest):
-            continue  # a backup of the new installation
+    for backup, relation in _backups_in_use(source, comparison):
         # The source has the old CA, so only a later backup can contain its successor.
         is_later = backup.time is None or source.time is None or backup.time > source.time
         companions = caught(backup.companions)
@@ -262,6 +256,17 @@ def _key_history(
         else:
             history.holders.append(backup.title)
     return history
+
+
+def _backups_in_use(source: Reading, comparison: SourceComparison) -> Iterator[tuple[Candidate, Relation]]:
+    """Yield each backup with its relation to `source`, except for the backups of an unused new installation."""
+    backups = [one for one in comparison.reader.candidates if one.kind is Kind.BACKUP and one.backup is None]
+    comparison.add(backup.newest for backup in backups if not backup.is_last_resort)
+    for backup in backups:
+        state = comparison.states.get(backup.newest)
+        relation = Relation.UNKNOWN if state is None else state.relation_to(source.state)
+        if relation.contains or not comparison.is_unused(backup.newest):
+            yield backup, relation
 
 
 def _contains_keys(saved: Files, paths: Sequence[str], files: HostFiles) -> bool:
