@@ -22,6 +22,7 @@ from backstay.cli.app import run
 from backstay.crypto.key_slots import identity_of
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
+from tests.support.backups.kept_keys import acknowledge_keys
 
 pytestmark = pytest.mark.slow
 
@@ -46,7 +47,7 @@ class World:
         schedule = f"{datetime.now(UTC) - timedelta(minutes=1):%H:%M}"
         init = ("config", "init", "--to", "near", "--to", "far", "--schedule", schedule, "--timezone", "UTC")
         assert self.run(*init, "--keep-last", "2")[0] == 0
-        self.edit("maintain = true", 'accept_warnings = ["keys-on-host"]\nmaintain = true')
+        acknowledge_keys(root / "backstay.toml")
         (root / PLAIN).mkdir()
         recipients = f'recipients = ["{identity_of(bytes(range(32))).public}"]'
         self.edit('"near", "far"', '"near", "far", "files"')

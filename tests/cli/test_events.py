@@ -17,6 +17,7 @@ import pytest
 
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
+from tests.support.backups.kept_keys import acknowledge_keys
 from tests.support.commands.repository_cli import RepositoryCli
 from tests.support.services.alert_servers import web_hook
 
@@ -75,6 +76,7 @@ def host(
             "config", "init", "--to", "near", "--to", "far", "--schedule", "02:00", "--alert", hook, **etcd.environment
         )
         file = tmp_path / "backstay.toml"
+        acknowledge_keys(file)
         recipient = re.findall(r"age1\w+", host.key.read_text())[0]
         plain = f'\n[repositories.files]\nlocation = "{tmp_path}/files"\nform = "plain"\nrecipients = ["{recipient}"]\n'
         file.write_text(file.read_text().replace('"near", "far"]', '"near", "far", "files"]') + plain)

@@ -18,6 +18,7 @@ from backstay.cli.app import run
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
+from tests.support.backups.kept_keys import acknowledge_keys
 from tests.support.services.alert_servers import web_hook
 
 pytestmark = pytest.mark.slow
@@ -88,6 +89,7 @@ def host(
             "--alert",
             hook,
         )
+        acknowledge_keys(tmp_path / "backstay.toml")
         found.alerts.clear()
         yield found
 

@@ -18,6 +18,7 @@ from backstay.cli.app import run
 from backstay.crypto.key_slots import identity_of
 from backstay.runtime.clock import SystemClock
 from backstay.testing import Etcd
+from tests.support.backups.kept_keys import acknowledge_keys
 from tests.support.harness.sampling import few
 from tests.support.services.alert_servers import web_hook
 
@@ -52,6 +53,7 @@ class Hosts:
         with mock.patch("socket.gethostname", return_value="cp1"):
             self.run("cp1", "config", "init", "--to", "near", "--to", "far", *options)
         assert self.status == 0, self.err
+        acknowledge_keys(self.root / "backstay.toml")
         for host in self.alive[1:]:
             for copy in ("near", "far"):
                 self.run(host, "admit", copy, "--root-key", f"recovery-{copy}.txt", "--writer", host)

@@ -22,6 +22,7 @@ from backstay.blobs.local import LocalStore
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.fingerprint import fingerprint_of
 from backstay.testing import Etcd
+from tests.support.backups.kept_keys import acknowledge_keys
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 
 PLACES = ("near", "files")
@@ -57,6 +58,7 @@ class BothPlaces:
         plain = f'[repositories.files]\nlocation = "{self.root}/files"\nform = "plain"\nrecipients = ["{recipient}"]\n'
         self.hosts.config.write_text(f"{text}\n{plain}")
         self.hosts.configure("watch = false")
+        acknowledge_keys(self.hosts.config)
 
     # --- etcd ---
 

@@ -20,6 +20,7 @@ from backstay.host import systemd
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.signals import Terminated
 from backstay.testing import Etcd
+from tests.support.backups.kept_keys import acknowledge_keys
 from tests.support.hosts.unit_runner import UnitRunner
 from tests.support.services.alert_servers import web_hook
 from tests.support.services.key_service_stand_ins import VaultStandIn
@@ -135,6 +136,7 @@ def troubled_host(
             *("--schedule", schedule, "--timezone", "UTC", "--alert", hook),
         )
         host.edit("[repositories.far]", "[repositories.far]\nlock = true")
+        acknowledge_keys(host.root / "backstay.toml")
         yield host
 
 
