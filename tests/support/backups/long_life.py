@@ -18,6 +18,7 @@ from backstay.backups.deploy.environment import environment_file
 from backstay.sources import Selection
 from backstay.sources.open import open_direct
 from tests.support.backups.installation import KEYS, PLACES, VALUE_BYTES, Backup, History, Installation
+from tests.support.backups.kept_keys import acknowledge_keys
 from tests.support.samples.released_program import ReleasedProgram
 
 BERLIN, DAY = ZoneInfo("Europe/Berlin"), timedelta(days=1)
@@ -123,6 +124,7 @@ class Life:
     def install(self, host: Installation) -> None:
         """README's two commands."""
         host.must(*host.init_words(), *self.setup.options)
+        acknowledge_keys(host.root / "backstay.toml")
         host.must("deploy", "systemd", "--start")
         assert self._news() == ["A test of the alerts about etcd"]
         assert self.history.drills == len(PLACES)
@@ -142,6 +144,7 @@ class Life:
                 host.write()
                 old.execute(_SET_CLOCK.format(host.now().timestamp()))
                 host.note(json.loads(old("run", "--once", "-o", "json")))
+        acknowledge_keys(host.root / "backstay.toml")
         self.history.alerts.clear()
 
     def upgrade(self, host: Installation) -> None:
