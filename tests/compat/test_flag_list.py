@@ -9,8 +9,8 @@ from backstay.server.settings import FLAGS, RENAMED
 from tests.support.harness.peers import Peer
 
 FLAG = re.compile(r"^  --([a-z0-9-]+)(?: '?(.*?)'?)?$", re.MULTILINE)
-DIFFERENT_DEFAULTS = {"enable-grpc-gateway", "memory-mlock"}
-"""Switches whose help names no default."""
+DIFFERENT_DEFAULTS = {"enable-grpc-gateway", "memory-mlock", "cors"}
+"""Switches whose help names no default, and --cors, because backstay rejects web pages by default."""
 
 
 def helped(peer: Peer) -> dict[str, str]:

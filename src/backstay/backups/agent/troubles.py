@@ -11,6 +11,8 @@ from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 
+import backstay.backups.agent.alert_references
+import backstay.backups.agent.key_custody
 import backstay.backups.agent.scheduled_retention
 import backstay.backups.assessment.findings
 

@@ -37,7 +37,7 @@ def next_commands(
 
 def keys_advice(descriptions: Sequence[str]) -> str:
     """Return the paragraph that lists new key files, and explains how to move them off the host safely."""
-    test = suggest(OWN, "sudo backstay recipient test --identity -")
+    test = suggest(OWN, "backstay recipient test --identity -")
     return (
         "These keys must leave this host. Copy them, and delete them only after\n"
         f"`{test}` has accepted your copy:\n{bullets(descriptions)}"

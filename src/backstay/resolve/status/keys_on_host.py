@@ -8,33 +8,22 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay.backups.agent.destination import CopyState
-from backstay.backups.agent.key_custody import KeyCustody, KeyFile, review
+from backstay.backups.agent.key_custody import ACKNOWLEDGE, KEYS_ON_HOST, KeyCustody, KeyFile, review
 from backstay.backups.deploy.installed_options import installed_options
 from backstay.backups.deploy.systemd_install import UNITS
 from backstay.config.model import Cluster
 from backstay.durable.state_directory import StateDirectory
-from backstay.errors.findings import Finding, Route, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
 from backstay.resolve.kits import KIT_FILE, NEW_KEYS, OPERATOR_FILE, kit_files_in
 from backstay.resolve.repositories import Access
 from backstay.resolve.secret_directory import secret_directories
 from backstay.text.plural import enumerated
 
-_ACKNOWLEDGE = 'add "keys-on-host" to `accept_warnings` in backstay.toml'
-KEYS_ON_HOST = declare(
-    "keys-on-host",
-    Severity.WARNING,
-    "The recovery kit or operator.key is on the host that is backed up, and no copy of the current keys has been tested. If the "
-    "host is lost, the backups may be unreadable. This is a note during the first day after set-up, and after a copy has been "
-    "tested. Deleting the files does not clear the warning.",
-    "copy the keys to another machine, and test the copy by pasting or piping it into `sudo backstay recipient test --identity -` "
-    f"on this host. Only then delete the originals. To acknowledge the risk instead, {_ACKNOWLEDGE}",
-    Route(is_immediate=True),
-)
 _AFTER_DELETION = (
     "test your copy by pasting or piping it into `sudo backstay recipient test --identity -` on this host. If there is no copy, "
     "run `backstay config init` with new locations, because the existing backups cannot be decrypted without this host. To "
-    f"acknowledge the risk instead, {_ACKNOWLEDGE}"
+    f"acknowledge the risk instead, {ACKNOWLEDGE}"
 )
 _AFTER_TEST = "delete each of these files once you have tested its copy, because an attacker on this host could use it"
 

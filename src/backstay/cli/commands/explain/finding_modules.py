@@ -17,7 +17,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.formats.startup_check",
     "backstay.formats.wal.reader",
     "backstay.backups.agent.alert_references",
-    "backstay.resolve.status.keys_on_host",
+    "backstay.backups.agent.key_custody",
     "backstay.resolve.status.timer",
     "backstay.snapshot.consistency",
     "backstay.snapshot.contents",
