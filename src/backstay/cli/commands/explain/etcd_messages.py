@@ -37,6 +37,13 @@ MESSAGES: tuple[Message, ...] = (
         "server-address-old",
     ),
     Message(
+        ("invalid padding on input", "no matching prefix found"),
+        "The API server cannot decrypt a stored object, because its EncryptionConfiguration no longer contains the key.",
+        "sudo backstay doctor",
+        "do not restart the API server; restore the key from a backup with the command that `doctor` prints",
+        "encryption-key-missing",
+    ),
+    Message(
         ("mirror pod ... already exists", "etcd.yaml ... no effect", "manifest ... no effect"),
         "A second file in the manifest directory describes the same pod, and the kubelet runs that one.",
         "ls -A /etc/kubernetes/manifests",
