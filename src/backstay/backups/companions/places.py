@@ -103,7 +103,8 @@ def _of_alert_references(files: HostFiles) -> Iterator[Place]:
         alert = tomllib.loads(_text(files, str(SYSTEM_CONFIGURATION))).get("alert", [])
     except ValueError, RecursionError:
         return  # the run reports an invalid backstay.toml
-    for setting in alert if isinstance(alert, list) else [alert]:
+    settings = alert if isinstance(alert, list) else [alert]
+    for setting in settings:
         file = referenced_file(str(setting))
         if file is not None and file.is_absolute() and not file.is_relative_to(POD_SECRETS):
             yield Place(str(file), OTHER)

@@ -212,7 +212,10 @@ def _cluster_keys(saved: Files) -> list[str]:
 
 def _present_keys(path: str, files: HostFiles) -> bytes:
     content = b""
-    for one in (path, public_key_path(path)) if path.endswith(SERVICE_ACCOUNT_KEYS) else (path,):
+    paths = [path]
+    if path.endswith(SERVICE_ACCOUNT_KEYS):
+        paths.append(public_key_path(path))
+    for one in paths:
         with contextlib.suppress(OSError, ValueError):  # the preflight reports a missing file
             content += files.read_bytes(one)
     return content

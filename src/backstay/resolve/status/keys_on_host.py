@@ -33,7 +33,7 @@ def keys_on_host(
 ) -> Iterator[Finding]:
     """Yield at most one finding about the key files of `cluster`, and update what this host remembers about them.
 
-    `states` are those of the repositories that could be read. An observer is not backed up, so keys are safe there.
+    `states` describes the repositories that could be read. An observer is not backed up, so keys are safe there.
     """
     if access.configuration is None or access.configuration.file is None:
         return
