@@ -5,7 +5,7 @@ The package then says why in `native_absent.txt`, which `backstay.runtime.native
 
 An editable installation gets the files into the source tree, where git ignores them. With `BACKSTAY_NATIVE_CACHE=DIRECTORY`
 several trees share what was compiled: other people's crates, and the library itself where the sources are the same.
-Cargo's own variable `CARGO_BUILD_TARGET` makes the wheel of another machine.
+Cargo's own variable `CARGO_BUILD_TARGET` makes the wheel of another machine, and `BACKSTAY_CARGO_OPTIONS` adds options to `cargo build`.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ ABSENT = "native_absent.txt"
 TAG = "cp315-abi3"
 CACHE = "BACKSTAY_NATIVE_CACHE"
 TARGET = "CARGO_BUILD_TARGET"
+OPTIONS = "BACKSTAY_CARGO_OPTIONS"
 OLDEST_GLIBC = 17
 """The oldest release, 2.17, that every installer knows."""
 KEPT = 20
@@ -101,6 +102,7 @@ def compile_extension(crate: Path, output: Path) -> Path:
 def run_cargo(cargo: str, crate: Path, output: Path, settings: dict[str, str] | None = None) -> Path:
     """Compile. Cargo's own words are shown by `pip -v`, its first error is the reason that users see."""
     command = [cargo, "build", "--release", "--locked", "--lib", "--target-dir", str(output)]
+    command += os.environ.get(OPTIONS, "").split()
     try:
         done = subprocess.run(
             command,
@@ -117,7 +119,9 @@ def run_cargo(cargo: str, crate: Path, output: Path, settings: dict[str, str] | 
         raise CannotCompile(f"cargo did not start when this backstay was installed: {problem.strerror}") from problem
     if done.returncode != 0:
         print(done.stdout)  # noqa: T201 - pip shows it with -v
-        first = next((line for line in done.stdout.splitlines() if line.startswith("error")), "no reason given")
+        # A line that ends with a colon continues on the next one, which may state the required version of Rust.
+        found = re.search(r"^error(?:.*:\n)?.*", done.stdout, re.MULTILINE)
+        first = " ".join(found[0].split()) if found else "no reason given"
         raise CannotCompile(f"cargo could not compile it when this backstay was installed: {first}")
     for name in ("libbackstay_native.so", "libbackstay_native.dylib"):
         if (library := output / os.environ.get(TARGET, "") / "release" / name).is_file():

@@ -41,11 +41,11 @@ jobs:
       - run: make ${{ matrix.target }} ${{ matrix.arguments }}
 
   oldest-rust:
-    name: Rust 1.94
+    name: Rust 1.100
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
-      image: rust:1.94-bookworm # rust-version in native/Cargo.toml
+      image: rust:1.100-bookworm # rust-version in native/Cargo.toml
     steps:
       - uses: actions/checkout@v7
         with:

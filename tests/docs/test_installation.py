@@ -81,9 +81,14 @@ def test_a_line_of_the_readme_installs_backstay(tool: str, clone: Path, tmp_path
             "echo 'error: no room'; exit 101",
             "cargo could not compile it when this backstay was installed: error: no room",
         ),
+        (
+            "echo 'error: rustc 1.95.0 is not supported by:'; echo '  backstay-native requires rustc 1.100'; exit 101",
+            "cargo could not compile it when this backstay was installed: "
+            "error: rustc 1.95.0 is not supported by: backstay-native requires rustc 1.100",
+        ),
         ("exit 0", "cargo made no library that Python could load"),
     ],
-    ids=["absent", "failing", "silent"],
+    ids=["absent", "failing", "too-old", "silent"],
 )
 def test_a_build_without_the_extension_gives_a_whole_package_that_says_why(
     cargo: str | None, reason: str, clone: Path, tmp_path: Path

@@ -14,6 +14,10 @@ from tools.peers.sources import FETCH_SECONDS, Unavailable, run
 from tools.setup_environment import native_cache
 
 RUST = "1.94.0"
+"""The newest Rust for which conda-forge has an arm64 standard library. It has no Rust 1.100 for x86-64 either.
+
+This is older than `rust-version` in native/Cargo.toml, so a release is built with `--ignore-rust-version`.
+"""
 PACKAGES = (
     f"rust={RUST}",
     f"rust-std-aarch64-unknown-linux-gnu={RUST}",
@@ -55,6 +59,7 @@ def build_settings(compilers: Path, machine: str) -> dict[str, str]:
     settings = {
         "PATH": f"{programs}{os.pathsep}{os.environ['PATH']}",
         "CARGO_BUILD_TARGET": target,
+        "BACKSTAY_CARGO_OPTIONS": "--ignore-rust-version",
         "RUSTFLAGS": f"--remap-path-prefix={cargo_home}=cargo",
         "BACKSTAY_NATIVE_CACHE": os.environ.get("BACKSTAY_NATIVE_CACHE", str(compilers / "native")),
     }

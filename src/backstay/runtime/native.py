@@ -54,5 +54,5 @@ def slowness_note() -> str:
         return ""
     return (
         "this installation has no Rust extension: backups and restores take about twice as long, and the store is about ten "
-        "times slower than etcd. To get it, install Rust 1.94 or newer, then reinstall backstay"
+        "times slower than etcd. To get it, install Rust 1.100 or newer, then reinstall backstay"
     )
