@@ -7,14 +7,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+from functools import cached_property
 
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.key_loss import has_keys_back, has_lost_keys
 from backstay.history.relation import Relation, compare, missing_keys
 
 
-@dataclass(slots=True, kw_only=True, eq=False)
+@dataclass(kw_only=True, eq=False)
 class KnownState:
     """A state of an etcd that a recovery could use, and what is known about its origin."""
 
@@ -31,7 +32,11 @@ class KnownState:
     """Whether records may be missing, as in a salvage. A key that it lacks may never have been deleted."""
     is_doubtful: bool = False
     """Whether it may belong to a clone of the cluster. Then it replaces nothing."""
-    _relations: dict[KnownState, Relation] = field(default_factory=dict, init=False)
+
+    @cached_property
+    def _relations(self) -> dict[KnownState, Relation]:
+        """The results of `relation_to`. This is not a field, so that it is not sent to other hosts."""
+        return {}
 
     def relation_to(self, other: KnownState) -> Relation:
         """What this state is to `other`, as `compare` finds it. It is computed once."""

@@ -186,7 +186,8 @@ def test_an_etcd_that_refuses_our_certificate_is_not_called_healthy() -> None:
 
 
 def test_the_stored_history_stays_readable_and_a_damaged_one_is_empty(tmp_path: Path) -> None:
-    assert set(fields_of(json.loads(GOLDEN.read_text()))) <= set(fields_of(to_json(read_history(GOLDEN))))
+    written = json.dumps(to_json(read_history(GOLDEN)))
+    assert set(fields_of(json.loads(GOLDEN.read_text()))) <= set(fields_of(json.loads(written)))
     for damaged in ("", "[]", '{"samples": [{}]}', GOLDEN.read_text()[:99]):
         (tmp_path / "file").write_text(damaged)
         assert read_history(tmp_path / "file") == WatchHistory()

@@ -116,5 +116,5 @@ def test_the_documented_file_opens(tmp_path: Path) -> None:
     (tmp_path / "hashes").mkdir()
     shutil.copy(GOLDEN, tmp_path / "hashes" / hex_id(CLUSTER))
     history = HashHistoryFile(tmp_path, CLUSTER).history
-    assert to_json(history) == json.loads(GOLDEN.read_text())
+    assert json.loads(json.dumps(to_json(history))) == json.loads(GOLDEN.read_text())
     assert read_differences(tmp_path) == {"8e9e05c52164694d": 1799000000.0}

@@ -596,7 +596,7 @@ class Defragment(Step):
 
 
 _KINDS: Mapping[str, type[Step]] = {
-    kind.__name__: kind for base in (Step, Restart, WriteFile) for kind in base.__subclasses__()
+    kind.__name__: kind for base in (Step, Restart, WriteFile) for kind in base.__subclasses__() if kind is not Restart
 }
 
 
