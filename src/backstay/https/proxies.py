@@ -13,6 +13,7 @@ from base64 import b64encode
 from collections.abc import Mapping
 from typing import NamedTuple
 from urllib.parse import SplitResult, unquote, urlsplit
+lazy from urllib.request import proxy_bypass_environment  # type: ignore[attr-defined]  # missing from typeshed
 
 from backstay.https.loopback import is_loopback
 
@@ -120,17 +121,12 @@ def _is_link_local(host: str) -> bool:
 
 
 def _is_excepted(host: str, port: int, environment: Mapping[str, str]) -> bool:
-    """Whether `NO_PROXY` names the host: `*`, a name with or without its subdomains, an address, or a network."""
-    for entry in _value("no_proxy", environment).replace(" ", ",").split(","):
-        name, colon, wanted = entry.lower().partition(":") if entry.count(":") == 1 else (entry.lower(), "", "")
-        if not name or (colon and wanted != str(port)):
-            continue
-        if name == "*" or _is_in_network(host, name):
-            return True
-        name = name.removeprefix("*").removeprefix(".")
-        if host.lower() == name or host.lower().endswith(f".{name}"):
-            return True
-    return False
+    """Check whether `NO_PROXY` matches the host. The standard library does not match networks or `*.DOMAIN`."""
+    entries = _value("no_proxy", environment).replace(",", " ").split()
+    return any(
+        _is_in_network(host, entry) or proxy_bypass_environment(f"{host}:{port}", {"no": entry.removeprefix("*.")})
+        for entry in entries
+    )
 
 
 def _is_in_network(host: str, network: str) -> bool:
