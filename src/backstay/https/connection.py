@@ -1,4 +1,8 @@
-"""Connections of `http.client`, straight to a server. `request.py` adds proxies and the choice of CAs."""
+"""Direct, single-use connections of `http.client`, for health checks and metrics.
+
+An idle `run` and the probes of `doctor` use them, and importing urllib3 would add 40 ms of CPU time to each run. Requests that
+may need a proxy use `request.py` or `pools.py`.
+"""
 
 from __future__ import annotations
 
@@ -22,20 +26,16 @@ class HttpResponse(NamedTuple):
 
     status: int
     body: bytes
-    location: str = ""  # the target of a redirect
+    headers: Mapping[str, str]
 
 
 def http_connection(
-    host: str, port: int | None, *, timeout: float, tls: ssl.SSLContext | None = None, server_name: str = ""
+    host: str, port: int | None, *, timeout: float, tls: ssl.SSLContext | None = None
 ) -> http.client.HTTPConnection:
-    """A connection that is not open yet. With `server_name`, the certificate must have this name instead of `host`."""
+    """Return a connection that is not open yet."""
     if tls is None:
         return http.client.HTTPConnection(host, port, timeout=timeout)
-    if not server_name:
-        return http.client.HTTPSConnection(host, port, timeout=timeout, context=tls)
-    connection = _ServerNameConnection(host, port, timeout=timeout, context=tls)
-    connection.server_name = server_name
-    return connection
+    return http.client.HTTPSConnection(host, port, timeout=timeout, context=tls)
 
 
 def send_once(
@@ -54,15 +54,4 @@ def send_once(
         response = connection.getresponse()
         _log.log(logging.INFO if response.status >= 400 else logging.DEBUG, "%s: status %d", request, response.status)
         content = response.read(limit) if limit else b""  # even `read(0)` waits for the size of the first chunk
-        return HttpResponse(response.status, content, response.headers.get("Location", ""))
-
-
-class _ServerNameConnection(http.client.HTTPSConnection):
-    """A connection to a server whose certificate has another name than its address."""
-
-    server_name = ""
-
-    def connect(self) -> None:
-        http.client.HTTPConnection.connect(self)
-        context: ssl.SSLContext = self._context  # type: ignore[attr-defined] # http.client has no other way to it
-        self.sock = context.wrap_socket(self.sock, server_hostname=self.server_name)
+        return HttpResponse(response.status, content, dict(response.headers))

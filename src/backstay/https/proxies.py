@@ -66,26 +66,21 @@ def proxy_for(address: str, environment: Mapping[str, str] = os.environ) -> Prox
     proxy, scheme = urlsplit(named), urlsplit(address).scheme
     if proxy.scheme != "http" or not proxy.hostname:
         raise UnsupportedProxy(f"the proxy for {scheme} is not an address such as http://proxy.example.org:3128")
-    return proxy_at(proxy, _DEFAULT_PORTS["http"])
-
-
-def proxy_at(url: SplitResult, usual_port: int) -> Proxy:
-    """The proxy with this URL."""
-    return Proxy(url.hostname or "", url.port or usual_port, _introduction(url))
+    return Proxy(proxy.hostname, proxy.port or _DEFAULT_PORTS["http"], proxy_headers(proxy))
 
 
 def tunnel(proxy: Proxy, address: str, seconds: float) -> socket.socket:
     """A connection to `HOST:PORT` through the proxy. Raises `OSError`."""
     plain = socket.create_connection((proxy.host, proxy.port), timeout=seconds)
     try:
-        request_tunnel(plain, proxy, address)
+        _request_tunnel(plain, proxy, address)
     except BaseException:
         plain.close()
         raise
     return plain
 
 
-def request_tunnel(connection: socket.socket, proxy: Proxy, address: str) -> None:
+def _request_tunnel(connection: socket.socket, proxy: Proxy, address: str) -> None:
     """Make a connection to the proxy lead to `HOST:PORT` (RFC 9110, 9.3.6). Raises `OSError`."""
     lines = [f"CONNECT {address} HTTP/1.1", f"Host: {address}"]
     lines += [f"{name}: {value}" for name, value in proxy.headers.items()]
@@ -105,7 +100,8 @@ def _value(name: str, environment: Mapping[str, str]) -> str:
     return environment.get(name.upper()) or environment.get(name) or ""
 
 
-def _introduction(proxy: SplitResult) -> Mapping[str, str]:
+def proxy_headers(proxy: SplitResult) -> Mapping[str, str]:
+    """Return the header that authenticates with the user name and password in a proxy's URL."""
     if proxy.username is None:
         return {}
     said = f"{unquote(proxy.username)}:{unquote(proxy.password or '')}"

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-import http.client
+import logging
 import os
-import ssl
 from collections.abc import Mapping
-from urllib.parse import SplitResult, urlsplit
+from contextlib import closing
+from urllib.parse import urlsplit
 
-from backstay.https.connection import HTTP_FAILURES, HttpResponse, http_connection, send_once
-from backstay.https.proxies import Proxy, UnsupportedProxy, proxy_for, proxy_variables
+from backstay.https.connection import HTTP_FAILURES, HttpResponse
+from backstay.https.pools import Pool
+from backstay.https.proxies import UnsupportedProxy, named_proxy, proxy_for, proxy_variables
 from backstay.https.tls import client_context
+from backstay.telemetry.log import log_request
+
+_log = logging.getLogger(__name__)
 
 TIMEOUT_SECONDS = 10.0
 LARGEST_ANSWER = 1 << 20
@@ -35,32 +39,23 @@ def exchange(
     parts = urlsplit(address)
     if parts.hostname is None:
         raise NoAnswer("the address has no host")
+    variables = proxy_variables(environment)
+    request = f"{method} to {parts.netloc.rpartition('@')[2]}"  # the path may be a secret
     try:
-        proxy = proxy_for(address, proxy_variables(environment))
-        trusted = client_context(authority, authority_pem) if parts.scheme == "https" else None
-        target = f"{parts.path or '/'}{f'?{parts.query}' if parts.query else ''}"
-        if proxy is not None and trusted is None:  # a plain http request to a proxy has the complete URL
-            target, headers = f"{parts.scheme}://{parts.netloc}{target}", {**headers, **proxy.headers}
-        connection = _connection(parts, trusted, proxy, timeout)
-        response = send_once(connection, method, target, body, headers, limit=LARGEST_ANSWER + 1)
+        proxy = named_proxy(address, variables) if proxy_for(address, variables) else ""
+        tls = client_context(authority, authority_pem) if parts.scheme == "https" else None
+        with closing(Pool(address, tls, proxy=proxy)) as pool, log_request(_log, request):
+            response = pool.send(method, address, body, headers.items(), timeout=timeout, limit=LARGEST_ANSWER + 1)
+            _log.log(
+                logging.INFO if response.status >= 400 else logging.DEBUG, "%s: status %d", request, response.status
+            )
     except UnsupportedProxy as problem:
         raise NoAnswer(str(problem)) from problem
     except HTTP_FAILURES as problem:
         raise NoAnswer(str(problem) or type(problem).__name__) from problem
     except ValueError:
-        # `http.client` quotes a header that it cannot send, possibly a token, so its message is not passed on.
+        # The message quotes the header that cannot be sent, which may be a token.
         raise NoAnswer("its address or a header, such as a token with a line break, cannot be sent") from None
     if len(response.body) > LARGEST_ANSWER:
         raise NoAnswer("the answer is too long")
     return response
-
-
-def _connection(
-    parts: SplitResult, trusted: ssl.SSLContext | None, proxy: Proxy | None, timeout: float
-) -> http.client.HTTPConnection:
-    """A connection that is not open yet."""
-    host, port = (parts.hostname or "", parts.port) if proxy is None else (proxy.host, proxy.port)
-    connection = http_connection(host, port, timeout=timeout, tls=trusted)
-    if proxy is not None and trusted is not None:
-        connection.set_tunnel(parts.hostname or "", parts.port or http.client.HTTPS_PORT, dict(proxy.headers))
-    return connection

@@ -15,6 +15,7 @@ import trustme
 from backstay.errors import BackstayError
 from backstay.kube.api_server import ApiServer, Served, read_access
 from tests.support.etcd.api_server_client import Reply, serving
+from tests.support.services.proxy import AUTHORITY, context_for
 
 
 def kubeconfig(path: Path, port: int, cluster: dict[str, Any] | None = None, **user: Any) -> Path:
@@ -181,3 +182,17 @@ def test_a_type_is_found_in_the_version_that_the_server_prefers(tmp_path: Path) 
         assert found.has_status
         assert served.find("autoscaling/v3", "HorizontalPodAutoscaler") is None
         assert str(served.release) == "1.34"
+
+
+@pytest.mark.parametrize("setting", ["tls-server-name", "insecure-skip-tls-verify", ""])
+def test_a_certificate_for_another_name_needs_a_setting(setting: str, tmp_path: Path) -> None:
+    cluster = {
+        "certificate-authority-data": base64.b64encode(AUTHORITY.cert_pem.bytes()).decode(),
+        setting: "api.invalid",
+    }
+    with serving(ok, context_for("api.invalid")) as port, opened(kubeconfig(tmp_path / "config", port, cluster)) as api:
+        if setting:
+            assert api.get("/version") is not None
+        else:
+            with pytest.raises(BackstayError, match="mismatch"):
+                api.get("/version")

@@ -62,9 +62,9 @@ def post(
 
     try:
         answer = ask(address)
-        if answer.status not in _ELSEWHERE or not answer.location:
+        if answer.status not in _ELSEWHERE or "Location" not in answer.headers:
             return answer
-        active = urlsplit(require_address(urljoin(address, answer.location), address))
+        active = urlsplit(require_address(urljoin(address, answer.headers["Location"]), address))
         return ask(active.geturl())
     except NoAnswer as problem:
         raise errors.KEY_SERVICE_FAILED.error(

@@ -1,11 +1,11 @@
-"""A small client of the Kubernetes API, over `http.client`. It can do only what `kube restore` needs.
+"""A small client of the Kubernetes API, built on urllib3. It can do only what `kube restore` needs.
 
     access = read_access(environment, file=None, context="")      the server and the credentials, from a kubeconfig
     with ApiServer(access) as api:
         api.collection("/api/v1/secrets")                         every object, in one LIST
         Served(api).find("apps/v1", "Deployment")                 whether the server has this type, and its path
 
-Each thread has one connection. `watchdog` has a client that gives up early if the cluster does not answer.
+`watchdog` has a client that gives up early if the cluster does not answer.
 """
 
 from backstay.kube.api_server.api_discovery import Endpoint, Served

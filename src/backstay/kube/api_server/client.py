@@ -1,4 +1,4 @@
-"""Sends requests to an API server, over one connection for each thread.
+"""Sends requests to an API server, over a pool of connections.
 
 A request is repeated if the connection breaks or if the server is busy.
 
@@ -8,7 +8,6 @@ A request that creates an object may be repeated although it succeeded, because 
 
 from __future__ import annotations
 
-import http.client
 import json
 import os
 import re
@@ -17,13 +16,13 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote
 
 from backstay import errors
-from backstay.https.connection import HTTP_FAILURES, http_connection
+from backstay.https.connection import HTTP_FAILURES
+from backstay.https.pools import Pool
 from backstay.kube.api_server.credentials import Login
 from backstay.kube.api_server.kubeconfig import Access
-from backstay.kube.api_server.proxy import connect_through
 from backstay.kube.values import JsonObject
 from backstay.runtime.closeable import Closing
 
@@ -86,11 +85,10 @@ class ApiServer(Closing):
         login: Login | None = None,
     ) -> None:
         self.access = access
-        self._address = urlsplit(access.server)
         self._login = login or Login(access, environment)
         self._pause = pause
-        self._own = threading.local()
-        self._opened: list[http.client.HTTPConnection] = []
+        self._lock = threading.Lock()
+        self._pools: dict[ssl.SSLContext | None, Pool] = {}
 
     def hurried(self, seconds: float) -> ApiServer:
         """Another client of the same server for a diagnosis: it waits only `seconds` for an answer, and never pauses."""
@@ -112,9 +110,8 @@ class ApiServer(Closing):
             if token:
                 headers["Authorization"] = f"Bearer {token}"
             try:
-                answer, wait = self._exchange(method, path, content, headers, number, context)
+                answer, wait = self._exchange(method, path, content, headers, context)
             except HTTP_FAILURES as problem:
-                self._forget_connection()
                 is_too_late = isinstance(problem, TimeoutError) and not self.repeats_after_timeout
                 if tries >= _TRIES or is_too_late or isinstance(problem, ssl.SSLCertVerificationError):
                     raise errors.API_UNREACHABLE.error(
@@ -124,7 +121,7 @@ class ApiServer(Closing):
                     ) from problem
                 wait = pause
             except ValueError:
-                # `http.client` quotes a header that it cannot send, so its message may contain the token.
+                # The message quotes the header that cannot be sent, which contains the token.
                 raise errors.API_FORBIDDEN.error(
                     "the token cannot be sent: it has a line break or other control characters",
                     where=f"context {self.access.context}",
@@ -177,24 +174,20 @@ class ApiServer(Closing):
         raise TypeUnavailable("the API server cannot answer a request", where=where, why=answer.message)
 
     def close(self) -> None:
-        """Close the connections of all threads."""
-        for httpconnection in self._opened:
-            httpconnection.close()
+        """Close all connections."""
+        with self._lock:
+            for pool in self._pools.values():
+                pool.close()
 
     def _exchange(
-        self, method: str, path: str, content: bytes | None, headers: Mapping[str, str], number: int,
-        context: ssl.SSLContext | None,
-    ) -> tuple[Answer, float]:  # fmt: skip
-        """The answer, and the number of seconds that the server asks the client to wait."""
-        connection = self._connection(number, context)
-        connection.putrequest(method, f"{self._address.path}{path}")
-        for name, value in (*headers.items(), *self.access.acts_as):
-            connection.putheader(name, value)
-        if content is not None:
-            connection.putheader("Content-Length", str(len(content)))
-        connection.endheaders(content)
-        response = connection.getresponse()
-        text = response.read()
+        self, method: str, path: str, content: bytes | None, headers: Mapping[str, str], context: ssl.SSLContext | None
+    ) -> tuple[Answer, float]:
+        """Return the response and the number of seconds that the server asks the client to wait."""
+        access = self.access
+        response = self._pool(context).send(
+            method, f"{access.server}{path}", content, [*headers.items(), *access.acts_as], timeout=self.seconds
+        )
+        text = response.body
         try:
             body = json.loads(text)
         except ValueError:
@@ -204,28 +197,13 @@ class ApiServer(Closing):
         after = response.headers.get("Retry-After", "")
         return answer, float(after) if after.isdigit() else 0.0
 
-    def _connection(self, number: int, context: ssl.SSLContext | None) -> http.client.HTTPConnection:
-        """This thread's connection. If the credentials have a new `number`, because they were renewed, opens a new connection."""
-        if getattr(self._own, "number", None) != number:
-            self._forget_connection()
-        found: http.client.HTTPConnection | None = getattr(self._own, "connection", None)
-        if found is None:
-            host, port = self._address.hostname or "", self._address.port
-            found = http_connection(host, port, timeout=self.seconds, tls=context, server_name=self.access.server_name)
-            self._own.connection, self._own.number = found, number
-            self._opened.append(found)
-        if self.access.proxy and found.sock is None:
-            found.sock = connect_through(self.access.proxy, found.host, found.port, self.seconds)
-            if context is not None:
-                found.sock = context.wrap_socket(found.sock, server_hostname=self.access.server_name or found.host)
-        return found
-
-    def _forget_connection(self) -> None:
-        found: http.client.HTTPConnection | None = getattr(self._own, "connection", None)
-        if found is not None:
-            found.close()
-            self._opened.remove(found)
-        self._own.connection = None
+    def _pool(self, context: ssl.SSLContext | None) -> Pool:
+        """Return the pool for a TLS context. Renewed credentials have a new context, so they never use an old connection."""
+        access = self.access
+        with self._lock:
+            if context not in self._pools:
+                self._pools[context] = Pool(access.server, context, proxy=access.proxy, server_name=access.server_name)
+            return self._pools[context]
 
 
 def _encoded(body: Any) -> bytes:

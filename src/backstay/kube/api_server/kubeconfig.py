@@ -14,10 +14,11 @@ import reprlib
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 from backstay import errors
 from backstay.formats.go_yaml import load_yaml
-from backstay.kube.api_server.proxy import proxy_of
+from backstay.https.proxies import named_proxy
 from backstay.kube.safe_access import text
 from backstay.runtime import file_status, machine
 from backstay.runtime.quick_dataclass import dataclass
@@ -202,8 +203,18 @@ def _access(
         str(user.get("tokenFile") or ""),
         _plugin(user.get("exec"), server, authority, cluster),
         tuple(headers),
-        proxy_of(server, str(cluster.get("proxy-url") or ""), environment),
+        _proxy(server, str(cluster.get("proxy-url") or ""), environment),
     )
+
+
+def _proxy(server: str, configured: str, environment: Mapping[str, str]) -> str:
+    """Return the kubeconfig's `proxy-url`, or else the proxy that the environment sets for `server`. Raises `ValueError`."""
+    without_all = {name: value for name, value in environment.items() if name.lower() != "all_proxy"}  # Go ignores it
+    named = configured or named_proxy(server, without_all)
+    parts = urlsplit(named)
+    if named and (parts.scheme not in ("http", "https", "socks5", "socks5h") or not parts.hostname or parts.port == 0):
+        raise ValueError("the address of the proxy must begin with http://, https:// or socks5://, and name a host")
+    return named
 
 
 def _pem(entry: Mapping[str, Any], name: str) -> str:

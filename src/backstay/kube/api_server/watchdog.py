@@ -6,16 +6,14 @@ take as long. So a late request is not given up by the clock: a small read on an
 
 from __future__ import annotations
 
-import http.client
-import socket
 import ssl
 import threading
-from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Mapping
+from concurrent.futures import Future
+from contextlib import closing, suppress
 
 from backstay import errors
 from backstay.errors.suggest import advice
-from backstay.https.connection import HTTP_FAILURES
 from backstay.kube.api_server.client import Answer, ApiServer
 from backstay.kube.api_server.kubeconfig import Access
 
@@ -44,36 +42,29 @@ class WatchedApiServer(ApiServer):
         self._require_not_silent()
 
     def _exchange(
-        self, method: str, path: str, content: bytes | None, headers: Mapping[str, str], number: int,
-        context: ssl.SSLContext | None,
-    ) -> tuple[Answer, float]:  # fmt: skip
+        self, method: str, path: str, content: bytes | None, headers: Mapping[str, str], context: ssl.SSLContext | None
+    ) -> tuple[Answer, float]:
+        """Send the request in another thread, and abandon it if it is late and the cluster does not respond to a probe."""
         self._require_not_silent()
-        try:
-            with self._watching(self._connection(number, context)):
-                return super()._exchange(method, path, content, headers, number, context)
-        except HTTP_FAILURES:
-            self._require_not_silent()
-            raise
+        exchange = super()._exchange
+        outcome: Future[tuple[Answer, float]] = Future()
 
-    @contextmanager
-    def _watching(self, connection: http.client.HTTPConnection) -> Iterator[None]:
-        """End the request of this block if it is late, and the cluster does not answer."""
-        has_ended = threading.Event()
+        def send() -> None:
+            try:
+                outcome.set_result(exchange(method, path, content, headers, context))
+            except Exception as problem:
+                outcome.set_exception(problem)
 
-        def watch() -> None:
-            while not has_ended.wait(_LATE_SECONDS):
-                with suppress(errors.BackstayError):  # the late request reports a refused connection itself
-                    self._probe()
-                if self._why_silent and (opened := connection.sock) is not None:
-                    with suppress(OSError):
-                        socket.socket.shutdown(opened, socket.SHUT_RDWR)  # below TLS, which the other thread uses
-                    return
-
-        threading.Thread(target=watch, daemon=True).start()
-        try:
-            yield
-        finally:
-            has_ended.set()
+        sender = threading.Thread(target=send, daemon=True)
+        sender.start()
+        sender.join(_LATE_SECONDS)
+        while not outcome.done():
+            with suppress(errors.BackstayError):  # the late request reports a refused connection itself
+                self._probe()
+            if not outcome.done():
+                self._require_not_silent()
+            sender.join(_LATE_SECONDS)
+        return outcome.result()
 
     def _probe(self) -> None:
         if self._why_silent:
