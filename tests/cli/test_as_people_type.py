@@ -129,8 +129,6 @@ SLIPS = [
     ("show|near|--at|latest ", 0, ""),
     ("snapshot|rotate|.|--keep|1d|--encrypt-to|ssh-rsa AA|--encrypt-to|no.pub", 2, "`no.pub` does not exist"),
     ("list|srv/backups", 8, "`srv/backups` does not exist in /"),
-    ("restore|near|--from-backup|monday", 2, "Did you mean `--at`?"),
-    ("backup|near|-k", 2, "Did you mean `--insecure-skip-tls-verify`?"),
     ("list|.", 10, "/near` if you mean that repository"),
     ("list|./near/near", 8, "/near` if you mean that repository"),
     ("list|./naer", 8, "/near` if you mean that repository"),
@@ -139,7 +137,6 @@ SLIPS = [
     ("list|http://127.0.0.1:9000/bucket/etcd", 2, "write `s3://bucket/etcd?endpoint=http://127.0.0.1:9000`"),
     ("list|$HOME/near", 8, "without single quotes"),
     ("run|--config|no.toml", 2, "write the absolute path"),
-    ("backup|near|--data-dir|d", 2, "Did you mean `--from`?"),
     ("list|s3::", 2, "the bucket is missing"),
     ("restore|near|--identity|--to|r.db", 2, "--identity has no value, because the next word is the option --to"),
     ("--endpoints|snapshot|save|r.db", 2, "`snapshot` was read as the value of --endpoints"),
@@ -147,40 +144,18 @@ SLIPS = [
     ("snapshot|save|\u2013endpoints|http://127.0.0.1:1", 128, "type --endpoints"),
     ("restore|near|yesterday", 2, "write `--at yesterday`"),
     ("restore|near|/srv/r.db", 2, "write `--to /srv/r.db`"),
-    ("restore|near|--before|monday", 2, "Did you mean `--at`?"),
     ("restore|near|--at|1798110000|--to|r.db", 5, "write `--at 'before 2026-12-24T"),
     ("restore|near|--at|1999/12/31|--to|r.db", 5, "there is no backup of 1999/12/31"),
-    ("snapshot|save|r.db|--ca-file|ca.crt", 1, "Did you mean `--cacert`?"),
-    ("ctl|--ca-file|ca.crt|member|list", 2, "Did you mean `--cacert`?"),
     ("list|latest", 2, "`near --at latest`"),
     ("kube|get|widgets", 2, "no file and no repository has that name"),
     ("kube|get|elsewhere|pods", 12, "write the source first: a repository (near"),
-    ("config|validate", 2, "Did you mean `backstay config check`?"),
     ("snapshot|salvage|backup.db", 2, "for example `backstay snapshot salvage damaged.db --to"),
     ("retention|apply|near|--plan|3f0c", 2, "at least the first 8"),
-    ("backup|near|--schedule|hourly", 2, "`sudo backstay deploy systemd --start` starts backups on a schedule"),
-    ("backup|near|--compress", 2, "Every backup is compressed"),
-    ("backup|near|--every|1h", 2, "the tier in backstay.toml says how often"),
-    ("backup|--to|near", 2, "Write the location without an option: `backstay backup [REPO]`"),
-    ("backup|create|nightly", 2, "Did you mean `backstay backup --tag NAME`?"),
     ("backup|::{hostname}-{now}", 2, "the repository before `::` is missing"),
-    ("restore|near|--data-dir|d", 2, "Did you mean `--to`?"),
-    ("snapshot|restore|backup.db|--cacert|ca.crt", 1, "A restore only writes new files"),
-    ("kube|restore|near|--storage-class|fast", 2, "add --patch FILE"),
-    ("restore|near|-n|shop", 2, "`backstay kube restore`"),
-    ("get|pods|-A", 2, "`backstay kube get`"),
-    ("status|--alert|ops@example.org", 2, "tells nobody"),
     ("restore|near|--to|x.db|--at|yesterdy", 2, "did you mean `yesterday`?"),
     ("pki|show|backup.db", 12, "is a file"),
-    ("list|near|--json", 2, "Write `-o json`"),
     ("--config|backstay.toml", 2, "The command is missing"),
-    ("cron", 2, "Did you mean `backstay deploy systemd --start`?"),
-    ("repo-info", 2, "Did you mean `backstay show`?"),
-    ("backup|now", 2, "Did you mean `backstay backup`?"),
     ("run|shop", 2, "If this argument is a cluster, write `--cluster shop`"),
-    ("deploy|systemd|--cluster|shop", 2, "Write the value without the option"),
-    ("restore|near|--latest", 2, "Did you mean `--at`?"),
-    ("config|init|--repo|near", 2, "Did you mean `--to`?"),
     ("config|init|srv/backups", 2, "with `--to srv/backups`"),
     ("list|backup@nas:2222/srv/etcd", 2, "write `sftp://backup@nas:2222/srv/etcd`"),
 ]
@@ -199,15 +174,9 @@ def test_the_suggestion_for_a_time_without_a_backup_finds_a_backup(user: UserSes
     user.type("show", "near", "--at", meant)
 
 
-def test_an_option_is_only_suggested_if_it_is_nearly_the_same_word(user: UserSession) -> None:
-    said = user.type("backup", "near", "--stanza-name", "main", status=2)[1]
-    assert re.search(r"No such option:? '?--stanza-name\b", said), "click's words differ by release"
-    assert "Did you mean" not in said
-
-
 def test_an_error_names_variables_that_have_no_effect(user: UserSession) -> None:
     said = user.type("init", status=2, BACKSTAY_REPO="near", BACKSTAY_IDENTITY_FILE="k", BACKSTAY_SERVICE_HOST="a")[1]
-    assert "BACKSTAY_REPO has no effect: write the repository behind the command" in said
+    assert "BACKSTAY_REPO has no effect" in said
     assert "BACKSTAY_IDENTITY_FILE has no effect: did you mean BACKSTAY_IDENTITY?" in said
     assert "SERVICE" not in said
 

@@ -16,21 +16,9 @@ from backstay.resolve.identities import with_recipient_files
 SLIPS = (
     ("run --config absent.toml --cluster eu --cluster us", "only the last one counts"),
     ("run --config absent.toml --cluster=eu --once --cluster us", "only the last one counts"),
-    ("run --all", "start one for each cluster"),
-    ("run --log-file x", "journalctl"),
-    ("config init --keep 30d", "Did you mean `--keep-daily`?"),
     ("config init --schedule nightly", 'write "0 2 * * *" for every night'),
-    ("config init --email ops@example.org", "Did you mean `--alert`?"),
-    ("deploy cronjob --every 1h", "Did you mean `--schedule`?"),
-    ("retention plan near --keep-daily 4", "Did you mean `--keep`? It takes EVERY:FOR. Keep one backup per"),
     ("retention plan near --keep 4", "write 1d:4d to keep 4 daily backups"),
     ("retention plan near --keep 6mo:1w,1y:1mo", "write 1w:6mo"),
-    ("kube export backup.db --to out", "Did you mean `--output`? It takes DIR"),
-    ("retention sweep near --yes", "asks no question"),
-    ("restart", "Did you mean `backstay deploy systemd --start`?"),
-    ("stop", "backstay deploy systemd --remove"),
-    ("expire", "Did you mean `backstay retention plan`?"),
-    ("config migrate", "Did you mean `backstay config check`?"),
 )
 
 
@@ -56,7 +44,7 @@ def test_a_program_for_alerts_is_named_if_pods_may_lack_it(tmp_path: Path, capsy
         assert ("the program `/usr/local/bin/page`" in capsys.readouterr().err) is is_named
 
 
-@pytest.mark.parametrize("line", ['every = "0 5,17 * * *"', 'interval = "20 2 * * 0"', 'schedule = "6h"'])
+@pytest.mark.parametrize("line", ['every = "0 5,17 * * *"', 'every = "20 2 * * 0"', 'schedule = "6h"'])
 def test_the_period_that_is_suggested_for_a_schedule_is_accepted(
     line: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

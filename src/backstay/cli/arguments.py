@@ -2,7 +2,6 @@
 
 --reason $REASON --dry-run        the variable is not set, so click would take `--dry-run` as the reason
 –endpoints=http://...             a long dash, copied from a web page: click would take the word as a file name
-backup create                     a command of velero: click would take the verb as a repository
 restore --to -, export -o yaml    click would take these as the name of a new file
 --cluster eu --cluster us         only the last one counts: a warning, because scripts replace an option in this way
 """
@@ -26,25 +25,10 @@ FORMATS = frozenset(
 """The output formats of backstay, kubectl and etcdctl, and those that people try."""
 
 _OTHER_DASHES = re.compile(r"[\u2010-\u2015\u2212]+([A-Za-z][\w-]*)")
-_VELERO = {
-    "backup": {
-        "now": "backstay backup", "start": "backstay backup", "all": "backstay backup",
-        "create": "backstay backup --tag NAME", "list": "backstay list", "get": "backstay list",
-        "describe": "backstay show REPO --at NAME", "logs": "backstay status", "status": "backstay status",
-        "delete": "backstay delete BACKUP", "download": "backstay restore REPO --to FILE",
-        "restore": "backstay restore REPO --to FILE",
-    },
-    "restore": {
-        "create": "backstay restore REPO --at NAME --to DIR/", "list": "backstay list", "get": "backstay status",
-        "describe": "backstay status",
-    },
-}  # fmt: skip
-"""Velero has a verb behind the noun, and others have a word such as `now`. backstay would take it as the name of a repository."""
 
 
-def check_words(ctx: click.Context, words: Sequence[Word], options: Mapping[str, click.Option]) -> None:
+def check_words(words: Sequence[Word], options: Mapping[str, click.Option]) -> None:
     """Raise `click.UsageError` for a mistake that click would accept."""
-    _refuse_velero(ctx, arguments_of(words))
     for word in takewhile(lambda word: word != END_OF_OPTIONS, words):
         if isinstance(word, str):
             _refuse_other_dash(word, options)
@@ -53,13 +37,6 @@ def check_words(ctx: click.Context, words: Sequence[Word], options: Mapping[str,
                 word.name,
                 f"{word.name} has no value, because the next word is the option {value}. Is a variable not set?",
             )
-
-
-def _refuse_velero(ctx: click.Context, arguments: Sequence[str]) -> None:
-    """Refuse `backup get` and similar commands of velero, unless a file has the name of the verb. Raises `click.UsageError`."""
-    verb = arguments[0] if arguments else ""
-    if (meant := _VELERO.get(ctx.info_name or "", {}).get(verb)) and not os.path.lexists(verb):
-        raise click.UsageError(f"{verb!r} is not a repository. Did you mean `{meant}`?", ctx)
 
 
 def _refuse_other_dash(word: str, known: Collection[str]) -> None:

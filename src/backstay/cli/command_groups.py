@@ -105,7 +105,7 @@ class Command(click.Command):
             options = options_by_name(self.get_params(ctx))
             words = _note_words(ctx, list(read_words(args, options)))
             if not ctx.resilient_parsing:
-                check_words(ctx, words, options)
+                check_words(words, options)
                 check_new_paths(self, self.writes, words)
                 words = self._completed(ctx, words)
             return super().parse_args(ctx, for_click(words))
@@ -114,7 +114,7 @@ class Command(click.Command):
             from backstay.cli.hints import extra_argument, unknown_option
 
             if isinstance(problem, click.NoSuchOption):
-                raise unknown_option(problem, self, ctx.command_path) from None
+                raise unknown_option(problem, self) from None
             raise extra_argument(problem, self) from None
 
     def _completed(self, ctx: click.Context, words: list[Word]) -> list[Word]:
@@ -301,7 +301,7 @@ class LazyGroup(click.Group):
                 return None, None, args[1:]
             from backstay.cli.hints import unknown_command
 
-            ctx.fail(f"No such command {name!r}. {unknown_command(ctx, self.path, name, self.below())}".rstrip())
+            raise unknown_command(ctx, name, self.below())
         if (invocation := ctx.find_object(Invocation)) is not None:
             invocation.command = command
         if not self.path and name in _KILLED_BEFORE_ETCD:
@@ -318,11 +318,10 @@ class LazyGroup(click.Group):
         try:
             return super().parse_args(ctx, [*for_click(_note_words(ctx, own)), *rest])
         except click.NoSuchOption as problem:
-            from backstay.cli.hints import option_without_command, unknown_option
+            from backstay.cli.hints import unknown_option
 
-            if (reading := next(readings(self, ctx, args), None)) is None:
-                raise option_without_command(problem, args) from None
-            raise unknown_option(problem, reading.command, " ".join((ctx.command_path, *reading.names))) from None
+            reading = next(readings(self, ctx, args), None)
+            raise unknown_option(problem, reading.command if reading is not None else None) from None
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
         return [*super().get_params(ctx), *([_HELP_ALL] if self.path else [])]

@@ -226,7 +226,7 @@ class DocumentReader:
             if key not in known:
                 from backstay.config.hints import instead_of
 
-                instead = instead_of(path, key, table, _KEYS)
+                instead = instead_of(path, key, _KEYS)
                 meant.add(instead.meant)
                 self.note((*path, key), Wrong("unknown key", one_of(known), instead.hint))
         return meant

@@ -1,4 +1,4 @@
-"""A setting in the form of another tool is answered with the line that backstay.toml needs, and this line is right."""
+"""A wrong or misplaced setting gets a hint with the line that backstay.toml needs, and that line is valid."""
 
 from __future__ import annotations
 
@@ -20,16 +20,13 @@ def answers(text: str) -> str:
 @pytest.mark.parametrize(
     ("text", "hint"),
     [
-        (TIER + "retention_days = 7", 'keep = "7d"'),
         (TIER + "keep-monthly = 12", "`keep_monthly`"),
         (TIER + 'keep_daily = "7"', "without quotes, such as 7"),
         (TIER + "keep_daily = 0", "no backup would be kept"),
         (TIER + 'keep = ["30d:1d"]', "write 1d:30d"),
-        (TIER + "repo1-retention-full = 14", "keep_last = 14"),
         (TIER + "keep = 30", '"30d" if days'),
         (TIER + "keep = 0", 'such as "30d"'),
         (TIER + 'keep = "forever"', '"10y"'),
-        (TIER + 'cron = "0 2 * * *"', "`schedule`"),
         (TIER + 'schedule = "6h"', 'every = "6h"'),
         (TIER + 'schedule = "0 0 2 * * *"', "write `0 2 * * *`"),
         (TIER + 'schedule = "0 0 30 2 *"', "none of its months"),
@@ -40,18 +37,11 @@ def answers(text: str) -> str:
         (TIER + 'every = "*-*-* 02:00:00"', 'write "1d"'),
         (TIER + 'timezone = "Berlin"', '"Europe/Berlin"'),
         ('[tiers.own]\nkeep = "60d"', 'like = "production"'),
-        ("[retention]\nkeep_daily = 7", "[tiers.own]"),
         (CLUSTER + 'keep = "7d"', "below a line [tiers.own]"),
         (CLUSTER + 'location = "/srv"', "below a line [repositories.NAME]"),
-        (CLUSTER + 'ca_file = "/ca.crt"', "`cacert`"),
-        (CLUSTER + '[clusters.eu.tls]\nca = "/ca.crt"', "directly below [clusters.eu]"),
-        (CLUSTER + 'exclude = ["/registry/events"]', "has all keys"),
         (CLUSTER.replace("near", "s3://bucket/etcd"), "below a line [repositories.near]"),
         (CLUSTER, "add a table [repositories.near]"),
         (REPOSITORY + CLUSTER.replace('"production"', '"gold"'), 'write "production"'),
-        ('[repositories.far]\nbucket = "b"\nprefix = "etcd"\nregion = "eu-1"', 'location = "s3://b/etcd?region=eu-1"'),
-        (REPOSITORY + 'type = "s3"', "begins with the kind of storage"),
-        (REPOSITORY + 'endpoint = "https://minio:9000"', "write it into `location`"),
         (REPOSITORY + 'secret_access_key = "x"', "AWS_SECRET_ACCESS_KEY"),
         ('[repositories.far]\nlocation = "etcd-backups"', '"s3://etcd-backups" if it is a bucket'),
         ('[repositories]\nnear = "/srv/backups"', "write location = ... below it"),
@@ -63,12 +53,8 @@ def answers(text: str) -> str:
         ("; settings\n", "this line is INI"),
     ],
 )
-def test_a_setting_of_another_tool_is_answered_with_the_line_to_write(text: str, hint: str) -> None:
+def test_a_wrong_setting_gets_the_line_to_write(text: str, hint: str) -> None:
     assert hint in answers(text + "\n")
-
-
-def test_of_several_times_the_longest_is_kept() -> None:
-    assert answers(TIER + "keep_hours = 24\nkeep_days = 7\nkeep_months = 12\n").count('keep = "12mo"') == 3
 
 
 def test_the_lines_of_the_answers_are_right() -> None:
