@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
-import json
+import functools
+import operator
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
-from backstay.config.toml_lines import end_of_last_string, span_of_value
+lazy import tomlkit
+lazy from tomlkit.items import Array
+
+from backstay.config.problems import KeyPath
 from backstay.policy.tiers import BUILT_IN, Tier
 
 OWN_TIER = "own"
+
+type Value = str | Sequence[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,79 +49,98 @@ def text_of(options: ClusterSettings) -> str:
 
 
 def with_repository(text: str, cluster: str, name: str, location: str, identity: str) -> str:
-    """The configuration `text` with one more repository for `cluster`. Comments and layout stay. Raises `ValueError`."""
-    end = end_of_last_string(text, ("clusters", cluster, "repositories"))
+    """Return the configuration `text` with one more repository for `cluster`. Raises `ValueError`."""
+    document = _parse(text)
+    document["clusters"][cluster]["repositories"].append(name)
     section = "".join(f"{line}\n" for line in _repository_lines(name, location, identity))
-    if "\r\n" in text:
-        section = section.replace("\n", "\r\n")
-    return f"{text[:end]}, {_text(name)}{text[end:]}{section}"
+    return _with_line_endings(document.as_string() + section, text)
 
 
 def with_location(text: str, repository: str, location: str) -> str:
-    """The configuration `text` with another `location` for `repository`. Raises `ValueError`."""
-    start, end = span_of_value(text, ("repositories", repository, "location"))
-    return f"{text[:start]}{_text(location)}{text[end:]}"
+    """Return the configuration `text` with another `location` for `repository`. Raises `ValueError`."""
+    return _edited(text, {("repositories", repository, "location"): location})
 
 
-def with_values(text: str, cluster: str, values: Mapping[str, str | Sequence[str]]) -> str:
-    """The configuration `text` with other `values` for existing settings of `cluster`. Raises `ValueError`."""
-    for key, value in values.items():
-        start, end = span_of_value(text, ("clusters", cluster, key))
-        written = _text(value) if isinstance(value, str) else _list(value)
-        text = f"{text[:start]}{written}{text[end:]}"
-    return text
+def with_values(text: str, clusters: Mapping[str, Mapping[str, Value]]) -> str:
+    """Return the configuration `text` with new values for existing settings, by cluster and key. Raises `ValueError`."""
+    changes: dict[KeyPath, Value] = {
+        ("clusters", cluster, key): value for cluster, values in clusters.items() for key, value in values.items()
+    }
+    return _edited(text, changes) if changes else text
 
 
 def with_receivers(text: str, receivers: Sequence[str]) -> str:
     """Return the configuration `text` with another value for its existing `alert` setting."""
-    start, end = span_of_value(text, ("alert",))
-    return f"{text[:start]}{_receivers(receivers)}{text[end:]}"
+    return _edited(text, {("alert",): _one_or_list(receivers)})
 
 
-def _receivers(receivers: Sequence[str]) -> str:
-    return _list(receivers) if len(receivers) > 1 else _text(receivers[0])
+def _edited(text: str, changes: Mapping[KeyPath, Value]) -> str:
+    document = _parse(text)
+    for (*tables, key), value in changes.items():
+        table = functools.reduce(operator.getitem, tables, document)
+        old = table[key]
+        new = [value] if isinstance(value, str) else list(value)
+        if isinstance(old, Array) and len(old) == len(new):
+            for index, element in enumerate(new):  # in place, to keep the comments between the elements
+                old[index] = element
+        else:
+            table[key] = value if isinstance(value, str) else new
+    return _with_line_endings(document.as_string(), text)
+
+
+def _parse(text: str) -> Any:
+    """Parse `text` for editing. tomlkit keeps the comments and the layout, but it is too slow for ordinary reading."""
+    return tomlkit.parse(text.replace("\r\n", "\n").replace("\r", "\n"))
+
+
+def _with_line_endings(text: str, original: str) -> str:
+    return text.replace("\n", "\r\n") if "\r\n" in original else text
+
+
+def _one_or_list(receivers: Sequence[str]) -> Value:
+    return receivers if len(receivers) > 1 else receivers[0]
 
 
 def _repository_lines(name: str, location: str, identity: str) -> Iterator[str]:
     yield f"\n[repositories.{_key(name)}]"
-    yield f"location = {_text(location)}"
+    yield f"location = {_toml(location)}"
     if identity:
-        yield f"identity = {_text(identity)}  # opens the backups; needed only where you restore"
+        yield f"identity = {_toml(identity)}  # opens the backups; needed only where you restore"
     yield '# site = "..."  # where this storage is; keep backups at two sites'
 
 
 def _lines(options: ClusterSettings) -> Iterator[str]:
     yield "# Settings of backstay. After a change: backstay config check"
     if options.receivers:
-        yield f"alert = {_receivers(options.receivers)}  # is told when backups fail, and when they work again"
+        yield f"alert = {_toml(_one_or_list(options.receivers))}  # is told when backups fail, and when they work again"
     else:
         yield '# alert = "ops@example.org"  # is told when backups fail; also https://HOOK, or the path of a program'
     if options.metrics_dir:
-        yield f"metrics_dir = {_text(options.metrics_dir)}  # node_exporter finds the metrics of each run there"
+        yield f"metrics_dir = {_toml(options.metrics_dir)}  # node_exporter finds the metrics of each run there"
     if options.state_directory:
-        yield f"state_dir = {_text(options.state_directory)}  # has the key that signs the backups of this host"
+        yield f"state_dir = {_toml(options.state_directory)}  # has the key that signs the backups of this host"
     if options.changes:
         yield f"\n[tiers.{OWN_TIER}]"
-        yield f"like = {_text(options.tier)}  # supplies the values that are not set below"
-        yield from (f"{key} = {_text(value)}" for key, value in options.changes.items())
+        yield f"like = {_toml(options.tier)}  # supplies the values that are not set below"
+        yield from (f"{key} = {_toml(value)}" for key, value in options.changes.items())
     for name, location in options.repositories.items():
         yield from _repository_lines(name, location, options.identity)
     if len(options.repositories) == 1:
         yield "\n# To add a repository: backstay config add --to s3://bucket/etcd"
     yield f"\n[clusters.{_key(options.cluster)}]"
-    yield f"endpoints = {_list(options.endpoints)}"
+    yield f"endpoints = {_toml(options.endpoints)}"
     for key in ("cacert", "cert", "key", "user"):
         if value := getattr(options, key):
-            yield f"{key} = {_text(value)}"
+            yield f"{key} = {_toml(value)}"
     tier_name = OWN_TIER if options.changes else options.tier
     tier = BUILT_IN.get(tier_name)
-    yield f"tier = {_text(tier_name)}" + (f"  # {promise_text(tier)}" if tier is not None else "")
-    yield f"repositories = {_list(list(options.repositories))}"
+    yield f"tier = {_toml(tier_name)}" + (f"  # {promise_text(tier)}" if tier is not None else "")
+    yield f"repositories = {_toml(list(options.repositories))}"
     yield "maintain = true  # this host also runs a drill each day, and deletes expired backups"
     if options.keeps_changes:
         yield 'keep_changes = "7d"  # each run also stores what has changed since the last one; remove this line to stop that'
     if options.companions:
-        yield f"companions = {_list(options.companions)}  # stores certificates, manifests and tokens with each backup"
+        yield f"companions = {_toml(options.companions)}  # stores certificates, manifests and tokens with each backup"
 
 
 def promise_text(tier: Tier) -> str:
@@ -126,12 +152,8 @@ def promise_text(tier: Tier) -> str:
 
 
 def _key(name: str) -> str:
-    return name if name.isascii() and name.replace("-", "").replace("_", "").isalnum() else _text(name)
+    return tomlkit.key(name).as_string()
 
 
-def _text(value: str | int) -> str:
-    return json.dumps(value, ensure_ascii=False)  # a JSON string is also a valid TOML string
-
-
-def _list(values: Sequence[str]) -> str:
-    return f"[{', '.join(map(_text, values))}]"
+def _toml(value: Value | int) -> str:
+    return tomlkit.item(value).as_string()

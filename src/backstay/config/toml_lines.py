@@ -1,4 +1,4 @@
-"""The line of each key in a TOML text, which `tomllib` does not report.
+"""The line of each key in a TOML text, which neither `tomllib` nor tomlkit reports.
 
 This is a small scanner for text that `tomllib` has accepted. It reads headers and dotted keys, and skips strings, brackets and
 comments to find the end of a value. Elements of a list have their own lines, under `element(index)`. Keys of an inline table, and
@@ -60,31 +60,6 @@ def line_of(lines: Mapping[KeyPath, int], path: KeyPath) -> int:
         if (line := lines.get(path[:length])) is not None:
             return line
     return 1
-
-
-def end_of_last_string(text: str, path: KeyPath) -> int:
-    """The position behind the last element of the list of strings at `path`. Raises `ValueError` if that is in an inline table."""
-    _, elements = _end_of_value(text, _start_of_value(text, path))
-    last = _STRING.match(text, elements[-1]) if elements else None
-    if last is None:
-        raise ValueError(f"{'.'.join(path)} is not a list of strings")
-    return last.end()
-
-
-def span_of_value(text: str, path: KeyPath) -> tuple[int, int]:
-    """Where the value at `path` begins, and where its last line ends. Raises `ValueError` if it is in an inline table."""
-    start = _start_of_value(text, path)
-    end, _ = _end_of_value(text, start)
-    return start, len(text[:end].removesuffix("\r"))
-
-
-def _start_of_value(text: str, path: KeyPath) -> int:
-    line = lines_of_keys(text).get(path)
-    if line is None:
-        raise ValueError(f"{'.'.join(path)} has no line of its own")
-    start = sum(len(earlier) + 1 for earlier in text.split("\n")[: line - 1])
-    _, equals_sign = _dotted(text, start)
-    return _after_blank(text, equals_sign + 1)
 
 
 def _note(found: dict[KeyPath, int], path: KeyPath, line: int) -> None:

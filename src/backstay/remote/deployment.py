@@ -369,9 +369,9 @@ class _Installation:
         installed = load(self.file).clusters if self.old_text is not None else {}
         if installed.keys() - new.clusters.keys():
             return None
-        for each in new.clusters.values():
-            with suppress(ValueError):  # an inline table cannot be edited, so its files stay missing
-                text = with_values(text, each.name, own_connection(each, installed.get(each.name), self.root))
+        own = {name: own_connection(each, installed.get(name), self.root) for name, each in new.clusters.items()}
+        with suppress(ValueError):  # if the text cannot be edited, the missing files are reported below
+            text = with_values(text, own)
         missing = missing_files(_parse(text, cluster.name)[1])
         if missing and not installed:
             raise errors.HOSTS_DIFFER.error(

@@ -42,7 +42,7 @@ def test_a_host_finds_its_certificates_and_replaces_only_a_single_endpoint(
     root: Path, given: list[str], own: list[str]
 ) -> None:
     text = settings(root, "cp1", *given)
-    assert with_values(text, "etcd", own_connection(cluster_of(text), None, root)) == settings(root, "cp2", *own)
+    assert with_values(text, {"etcd": own_connection(cluster_of(text), None, root)}) == settings(root, "cp2", *own)
 
 
 def test_the_etcd_of_this_host_does_not_stand_in_for_another_cluster(root: Path) -> None:
