@@ -14,7 +14,6 @@ from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeAlias
 
 from backstay.testing import Certificates
 from bench import stores
@@ -23,7 +22,7 @@ from bench.server.load import Figures
 from bench.server.sides import Served, Side
 from bench.stores import Store
 
-Measured: TypeAlias = Generator[tuple[str, Figures]]
+type Measured = Generator[tuple[str, Figures]]
 
 STREAMS = ((16, 1), (64, 1), (256, 1), (16, 16), (64, 16), (256, 16))
 """(all streams, connections that they are spread over)."""

@@ -6,7 +6,6 @@ import socket
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeAlias
 
 import pytest
 
@@ -23,7 +22,7 @@ from tests.support.samples import golden
 
 pytestmark = pytest.mark.slow
 
-Plan: TypeAlias = Callable[..., tuple[int, str]]
+type Plan = Callable[..., tuple[int, str]]
 ROOMY = DiskSpace("/var", "ext4", 100 << 30, 50 << 30, 0, 0, False)
 
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from enum import Enum
 from pathlib import Path
-from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
+from typing import NamedTuple, Protocol, runtime_checkable
 
 from backstay import errors
 from backstay.runtime.quick_dataclass import dataclass
@@ -29,14 +29,14 @@ LONGEST_PART = 200
 _PART = rf"[A-Za-z0-9_][A-Za-z0-9._+=@,-]{{0,{LONGEST_PART - 1}}}"
 _NAME = re.compile(rf"{_PART}(?:/{_PART})*")
 
-Bytes: TypeAlias = bytes | bytearray | memoryview
-Content: TypeAlias = Bytes | Iterator[bytes] | Callable[[], Iterator[bytes]]
+type Bytes = bytes | bytearray | memoryview
+type Content = Bytes | Iterator[bytes] | Callable[[], Iterator[bytes]]
 """Content to store: bytes, a stream that can be read once, or a function that returns a new stream at every call.
 
 Only bytes and a function can be sent again after a failure. `put` does not catch an exception of the stream.
 """
 
-Chunks: TypeAlias = Generator[bytes]
+type Chunks = Generator[bytes]
 
 
 class Blob(NamedTuple):

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import chain
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 import obstore
 from obstore.exceptions import BaseError
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from obstore import ObjectMeta
     from obstore.store import AzureStore, ClientConfig, GCSStore, RetryConfig, S3Store
 
-    Bucket: TypeAlias = AzureStore | GCSStore | S3Store
+    type Bucket = AzureStore | GCSStore | S3Store
 
 SINGLE_REQUEST_BYTES = 64 << 20
 PART_BYTES = 16 << 20  # S3 and Google allow 10,000 parts, which is 156 GiB; Azure allows 50,000 parts

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from backstay.console.field_writers import writer_name
 from backstay.console.text_diff import common_length, parts
@@ -28,7 +28,7 @@ _HIDDEN = "<redacted"
 _QUIET = ("status", "metadata.generation", "metadata.resourceVersion")
 
 
-Link: TypeAlias = Callable[[int, int, bool], str]
+type Link = Callable[[int, int, bool], str]
 """Makes an address from a revision, an earlier revision, and whether the page shows the object's status.
 
 If the earlier revision is not 0, the page shows the difference between the two revisions.

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from http import HTTPStatus
 from itertools import pairwise
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
-Words: TypeAlias = tuple[str, ...]
+type Words = tuple[str, ...]
 """A command of backstay without its first word, one argument each: `("kube", "get", "backup.db", "pods")`."""
 
 
@@ -51,4 +51,4 @@ class Output(NamedTuple):
     name: str = ""
 
 
-Answer: TypeAlias = Page | Redirect | Output
+type Answer = Page | Redirect | Output

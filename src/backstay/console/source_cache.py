@@ -13,7 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime
 from functools import cached_property
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from backstay import errors
 from backstay.console.key_index import Folder, Index
@@ -38,7 +38,7 @@ LIVE_SECONDS = 10.0
 _FEW_KEYS = 10_000
 _LEASES = "leases.coordination.k8s.io"
 NOBODY = Identity("", "", "", "", "", "")
-_Name: TypeAlias = tuple[str, str, str, int]
+type _Name = tuple[str, str, str, int]
 """Name of the dataset, its source, `at`, and revision."""
 
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import KW_ONLY, dataclass
-from typing import NamedTuple, TypeAlias, TypedDict, Unpack
+from typing import NamedTuple, TypedDict, Unpack
 
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
@@ -21,7 +21,7 @@ from backstay.errors.findings import Finding, FindingKind
 from backstay.errors.suggest import NO_COMMAND, Command
 from backstay.errors.unknown import Unknown
 
-Examine: TypeAlias = Callable[[Facts], Iterable[Finding]]
+type Examine = Callable[[Facts], Iterable[Finding]]
 
 
 class Check(NamedTuple):
@@ -40,8 +40,8 @@ class Decision(NamedTuple):
     unknown: Unknown | None = None
 
 
-Advice: TypeAlias = Command | Repair | Decision | Unknown
-Adviser: TypeAlias = Callable[[Facts, Finding], Advice]
+type Advice = Command | Repair | Decision | Unknown
+type Adviser = Callable[[Facts, Finding], Advice]
 
 
 @dataclass(frozen=True, slots=True)

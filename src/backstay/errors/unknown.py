@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import NoReturn, TypeAlias, TypeVar
+from typing import NoReturn
 
 from backstay.errors.suggest import NO_COMMAND, Command
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +22,7 @@ class Unknown:
         raise TypeError(f"{self.what} is unknown, and neither true nor false")
 
 
-Maybe: TypeAlias = T | Unknown
+type Maybe[T] = T | Unknown
 
 
 def known[T](facts: Maybe[tuple[T, ...]]) -> tuple[T, ...]:

@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 from backstay.errors import FormatError
 from backstay.formats.bbolt import Bucket, Database, open_database
@@ -42,7 +42,7 @@ _CONTAINERD_ROOTS = (
 )
 _UNREADABLE = (OSError, ValueError, LookupError, TypeError, AttributeError, FormatError)
 
-Wanted: TypeAlias = Callable[[str], bool]
+type Wanted = Callable[[str], bool]
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,14 +12,14 @@ import re
 import struct
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any, TypeAlias
+from typing import Any
 
 from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
 from backstay.formats.break_kind import BreakKind, decode_hold_reason
 from backstay.formats.comparison import Comparison, Outcome
 from backstay.repository.lineage.public_facts import PublicFacts
 
-Values: TypeAlias = Mapping[str, Any]
+type Values = Mapping[str, Any]
 """The fields of a JSON object."""
 
 # Trust documents

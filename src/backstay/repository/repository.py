@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore, read_all
@@ -41,7 +41,7 @@ from backstay.runtime.quick_dataclass import dataclass
 Entropy = Callable[[int], bytes]
 """Returns the requested number of random bytes."""
 
-Documents: TypeAlias = dict[str, Any]
+type Documents = dict[str, Any]
 """Decoded manifests and notes, by the name of their object."""
 
 FEWEST_RECIPIENTS = 2

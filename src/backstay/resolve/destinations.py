@@ -10,7 +10,6 @@ from dataclasses import field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import TypeAlias
 
 from backstay import errors
 from backstay.backups.agent.journal import RunJournal
@@ -49,7 +48,7 @@ from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter
 
-ConfiguredCopy: TypeAlias = RepositoryCopy | PlainCopy
+type ConfiguredCopy = RepositoryCopy | PlainCopy
 
 ATTEMPTS = 3
 LONGEST_PATIENCE_SECONDS = 60.0

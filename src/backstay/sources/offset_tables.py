@@ -10,7 +10,7 @@ import itertools
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from operator import itemgetter
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from backstay.formats import schema
 from backstay.formats.bbolt import Buffer
@@ -18,7 +18,7 @@ from backstay.runtime import native
 from backstay.snapshot.opened import OpenedStore
 from backstay.sources.selection import Selection
 
-RecordLocation: TypeAlias = int | bytes
+type RecordLocation = int | bytes
 """Offset << 32 | length of a record in the database's buffer, or the bytes of the record.
 
 If the place of a key of fewer than 128 bytes is a number, the record begins with the key.

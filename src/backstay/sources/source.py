@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from types import TracebackType
-from typing import NamedTuple, Protocol, Self, TypeAlias
+from typing import NamedTuple, Protocol, Self
 
 from backstay.errors.findings import Finding
 from backstay.formats.mvcc import KeyValue, Record
@@ -32,7 +32,7 @@ class Entry(NamedTuple):
     size: int | None
 
 
-EntryFields: TypeAlias = tuple[bytes, int, int, int, int, int | None]
+type EntryFields = tuple[bytes, int, int, int, int, int | None]
 """An `Entry`, or a plain tuple with its fields."""
 
 

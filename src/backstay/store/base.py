@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import NamedTuple, NoReturn, TypeAlias
+from typing import NamedTuple, NoReturn
 
 from backstay.errors import FormatError
 from backstay.formats import mvcc, protowire, schema
@@ -28,9 +28,9 @@ _PUT_FIELDS = re.compile(
 )
 
 
-PackedHead: TypeAlias = tuple[int, bytes, int]
+type PackedHead = tuple[int, bytes, int]
 """(packed revision, key, lease)."""
-PackedElement: TypeAlias = tuple[int, layout.Item]
+type PackedElement = tuple[int, layout.Item]
 """(packed revision, element of bucket `key`)."""
 
 _LONGEST_QUICK_KEY = 127

@@ -22,7 +22,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from itertools import groupby, islice
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from backstay.errors import FormatError
 from backstay.formats import mvcc, requests, schema
@@ -39,7 +39,7 @@ from backstay.store.request_errors import Refused
 from backstay.store.state import EMPTY_STORE, StoreState
 from backstay.text.values import LeaseId, MemberId, Revision
 
-_Change: TypeAlias = tuple[bytes, bytes | None, int]
+type _Change = tuple[bytes, bytes | None, int]
 """(key, value, lease) of a record. The value of a deletion is None."""
 
 _DISTINCTIVE_BYTES = 8

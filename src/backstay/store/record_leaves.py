@@ -11,7 +11,6 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable
 from itertools import islice
-from typing import TypeAlias
 
 from backstay.formats import mvcc
 from backstay.formats.bbolt import PagePlace, PageWriter
@@ -19,7 +18,7 @@ from backstay.formats.mvcc import KeyValue, Record
 from backstay.runtime import native
 from backstay.store.key_index import unpack
 
-Row: TypeAlias = tuple[int, KeyValue]
+type Row = tuple[int, KeyValue]
 """A packed revision, and the record."""
 
 _PIECE_BYTES = 64 << 10

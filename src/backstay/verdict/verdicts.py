@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import TypeAlias
 
 from backstay.verdict.state import MemberState, Source
 
-Members: TypeAlias = tuple[MemberState, ...]
+type Members = tuple[MemberState, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,11 +113,11 @@ class Healthy:
     unread: tuple[Source, ...] = ()
 
 
-SettledVerdict: TypeAlias = (
+type SettledVerdict = (
     Finish | Repair | Reconnect | Choose | Join | Bootstrap | NeedsKey | NoSource | Stranger | Refusing | Healthy
 )
 """A verdict that does not wait for missing members."""
-Verdict: TypeAlias = SettledVerdict | Start
+type Verdict = SettledVerdict | Start
 """Handle it with a `match` that ends in `assert_never`, so that a new verdict cannot be overlooked."""
 
 

@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 import grpc
 
@@ -37,8 +37,8 @@ QUICK = (
     "--enable-grpc-gateway=false",
 )  # fmt: skip
 
-Event: TypeAlias = Literal["backup", "restart", "update", "compact", "txn", "alarm", "auth", "member"]
-Step: TypeAlias = Message | tuple[Event, int]
+type Event = Literal["backup", "restart", "update", "compact", "txn", "alarm", "auth", "member"]
+type Step = Message | tuple[Event, int]
 """A request, or an event with the seed of its details."""
 
 _LEASES = range(1, 5)

@@ -12,14 +12,14 @@ import json
 import tarfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 from backstay.formats.bbolt import build, layout
 from backstay.formats.bbolt.page_writer import leaf_image
 from backstay.formats.protowire import varint
 
-Layer: TypeAlias = Mapping[str, bytes | str]
-Images: TypeAlias = Mapping[str, Sequence[Layer]]
+type Layer = Mapping[str, bytes | str]
+type Images = Mapping[str, Sequence[Layer]]
 
 
 def containerd(root: Path, images: Images, *, is_unpacked: bool = True, place: str = "var/lib/containerd") -> None:

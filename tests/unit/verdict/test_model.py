@@ -413,7 +413,8 @@ def test_the_verdict_holds_under_rarer_conditions() -> None:
 @pytest.mark.extended
 @pytest.mark.slow
 def test_the_model_produces_every_verdict_and_runs_every_statement(monkeypatch: pytest.MonkeyPatch) -> None:
-    unseen, everything = set(typing.get_args(verdicts.Verdict)), [*rare_worlds(), *worlds(1)]
+    unseen = {*typing.get_args(verdicts.SettledVerdict.__value__), verdicts.Start}
+    everything = [*rare_worlds(), *worlds(1)]
     random.Random(0).shuffle(everything)
 
     def noted(state: ClusterState, request: Request = table.NO_REQUEST) -> verdicts.Verdict:

@@ -7,7 +7,6 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, nullco
 from dataclasses import field
 from functools import partial
 from pathlib import Path
-from typing import TypeAlias
 
 from backstay import errors
 from backstay.backups.create.changed_records import Computing
@@ -75,7 +74,7 @@ class NamedStore:
         return nullcontext(self.store)
 
 
-BackupSource: TypeAlias = ReadCluster | NamedStore
+type BackupSource = ReadCluster | NamedStore
 
 
 @contextmanager

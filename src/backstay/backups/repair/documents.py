@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
-from typing import TypeAlias
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore, read_all
@@ -32,7 +31,7 @@ from backstay.repository.repository import Repository
 
 ROOT_DOCUMENTS = (object_names.DESCRIPTION, object_names.TRUST)
 
-SeenManifests: TypeAlias = Mapping[str, tuple[int, str]]
+type SeenManifests = Mapping[str, tuple[int, str]]
 """The sequence and the SHA-256 of the newest manifest that this host has seen, by lineage."""
 
 

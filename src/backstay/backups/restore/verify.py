@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from backstay import __version__, errors
 from backstay.backups.create.host_state import WriterState
@@ -41,7 +41,7 @@ if TYPE_CHECKING:  # starting an etcd takes many modules, which only a drill nee
 
 NO_KEY = "this host has no signing key"
 
-Drill: TypeAlias = "Callable[[VerifyingReader], DrillReport]"
+type Drill = Callable[[VerifyingReader], DrillReport]
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,6 @@ import re
 import sys
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from typing import TypeAlias
 
 import click
 
@@ -29,7 +28,7 @@ from backstay.text.values import Revision
 
 _ROWS_AT_ONCE = 500
 _SHOWN_BYTES = 60
-_Listed: TypeAlias = Entry | DeletedKey | KeyValue
+type _Listed = Entry | DeletedKey | KeyValue
 
 
 @own_command(

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from string import Formatter
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
@@ -37,7 +37,7 @@ _LEVEL_WORDS = {
 }
 
 
-Verified: TypeAlias = "tuple[Fact, PointFact] | None"
+type Verified = tuple[Fact, PointFact] | None
 """The record of a verification, and the result of one backup in this record; None if the backup was never verified."""
 
 

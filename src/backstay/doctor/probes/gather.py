@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from backstay.backups.assessment.last_report import AssessmentReport
 from backstay.backups.restore import backup_files
@@ -64,7 +64,7 @@ _ENCRYPTION_SECONDS = 60.0
 _WAITING_TYPES = ("notify", "notify-reload", "forking", "oneshot", "dbus")
 """With these values of Type=, systemd waits for a sign before it counts a unit as started."""
 
-_Running: TypeAlias = dict[str, Probe[Any]]
+type _Running = dict[str, Probe[Any]]
 """Probes that have started, by the name of the fact that each one finds."""
 
 

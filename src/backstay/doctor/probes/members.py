@@ -12,7 +12,6 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TypeAlias
 
 from backstay import errors
 from backstay.cluster.port_probe import Reach, try_ports
@@ -53,7 +52,7 @@ COMMAND_SECONDS = 3.0
 HASH_SECONDS = 10.0
 LATE_SECONDS = 1.5
 
-HealthCheck: TypeAlias = Callable[[ConnectionOptions, Clock], tuple[EndpointHealth, ...]]
+type HealthCheck = Callable[[ConnectionOptions, Clock], tuple[EndpointHealth, ...]]
 
 _STARTED = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationKind.CONTAINER)
 """Something starts these installations. Of the other kinds, only files may be left."""

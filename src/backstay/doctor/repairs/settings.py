@@ -12,16 +12,15 @@ import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TypeAlias
 
 from backstay.doctor.repairs.steps import WriteFile, text_of
 from backstay.host.discovery import HostFiles, Installation, InstallationKind, discover, systemd_unit
 from backstay.server.settings.flag_types import variable_of
 
-Changes: TypeAlias = Mapping[str, str | None]
+type Changes = Mapping[str, str | None]
 """New values by the name of the flag; None deletes the flag."""
-Edit: TypeAlias = tuple[Path, str]
-Reader: TypeAlias = Callable[[HostFiles], Installation | None]
+type Edit = tuple[Path, str]
+type Reader = Callable[[HostFiles], Installation | None]
 
 _GENERATED = (InstallationKind.K3S, InstallationKind.RKE2, InstallationKind.OPENSHIFT, InstallationKind.KUBEADM_FILES)
 """These write etcd's settings themselves, or have none."""

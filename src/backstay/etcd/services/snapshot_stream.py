@@ -21,7 +21,7 @@ import re
 from collections import deque
 from collections.abc import Iterable, Iterator
 from types import TracebackType
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.errors.suggest import advice
@@ -48,7 +48,7 @@ class SnapshotChunk(NamedTuple):
     version: str
 
 
-_Parsed: TypeAlias = tuple[int, bytes | memoryview, str]
+type _Parsed = tuple[int, bytes | memoryview, str]
 """The fields of a `SnapshotChunk`, whose data may still be a part of its message."""
 
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import TypeAlias
 
 from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.builder import write_bucket, write_root
@@ -20,7 +19,7 @@ from backstay.formats.bbolt.pages import decode_branch
 from backstay.formats.bbolt.reader import MAX_DEPTH, Bucket, Database
 from backstay.runtime.quick_dataclass import dataclass
 
-WriteLeaves: TypeAlias = Callable[[PageWriter], list[PagePlace]]
+type WriteLeaves = Callable[[PageWriter], list[PagePlace]]
 """Writes leaves with new items, and returns their places."""
 
 

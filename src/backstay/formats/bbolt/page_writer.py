@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from backstay.errors import FormatError
 from backstay.formats import crc32c
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 Sink = Callable[[list[bytes]], None]
 """Takes the next bytes of the file, starting with page 2."""
 
-PagePlace: TypeAlias = tuple[bytes, int]
+type PagePlace = tuple[bytes, int]
 """(first key, page number) of a page, as in the branch above it."""
 
 BATCH_BYTES = 1 << 20

@@ -11,12 +11,11 @@ a log decodes it as protobuf. In the server, the bytes of the request become the
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeAlias
 
 from backstay.formats.protowire import varint
 from backstay.runtime import native
 
-Update: TypeAlias = tuple[bytes, int, bytes, bool]
+type Update = tuple[bytes, int, bytes, bool]
 """(key, mod revision, value, whether to return the key's present value if it was not updated)."""
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from backstay.kube.printers.columns import Cell, Column, Context, labels_text, part, text
 from backstay.kube.printers.json_text import shortest_text
@@ -40,7 +40,7 @@ class Options(NamedTuple):
     headers: bool = True
 
 
-Row: TypeAlias = list[str]
+type Row = list[str]
 Arrange = Callable[[Sequence[Row], Iterable[tuple[JsonObject, Row]]], Iterable[str]]
 """Turns the heading and the rows, each with its object, into lines. `in_memory` is such a function."""
 

@@ -13,7 +13,7 @@ deleted.
 
 from __future__ import annotations
 
-from typing import Any, TypeAlias
+from typing import Any
 
 from backstay.crypto.object_encryption import damaged
 from backstay.repository import object_names
@@ -85,7 +85,7 @@ class Sweep:
     floor: Floor | None
 
 
-Change: TypeAlias = Expiry | Fade | Recall | Merge | Sweep
+type Change = Expiry | Fade | Recall | Merge | Sweep
 
 EXPIRY, FADE, RECALL, MERGE, SWEEP = "expiry", "fade", "recall", "merge", "sweep"
 KINDS: dict[type[Change], str] = {Expiry: EXPIRY, Fade: FADE, Recall: RECALL, Merge: MERGE, Sweep: SWEEP}

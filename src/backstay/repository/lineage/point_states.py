@@ -20,7 +20,6 @@ from dataclasses import replace
 from datetime import datetime
 from heapq import heappop, heappush
 from operator import attrgetter
-from typing import TypeAlias
 
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.repository.lineage.maintenance_changes import Expiry, Fade, Merge, Recall, Row, Sweep
@@ -189,7 +188,7 @@ def rows_of(manifests: Iterable[Manifest]) -> tuple[MergedRow, ...]:
     )
 
 
-RowsByFirstRun: TypeAlias = Mapping[str, Sequence[tuple[int, MergedRow]]]
+type RowsByFirstRun = Mapping[str, Sequence[tuple[int, MergedRow]]]
 """Merged rows by the name of the first run that they replace, each with its place in the order of commits."""
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Any, TypeAlias
+from typing import Any
 
 from backstay.crypto.object_encryption import ObjectClass, damaged
 from backstay.crypto.signatures import parse_object
@@ -51,7 +51,7 @@ class SlotReference:
     sha256: str
 
 
-Reference: TypeAlias = RunReference | SlotReference
+type Reference = RunReference | SlotReference
 
 
 def parse_manifest(data: bytes, where: str) -> dict[str, Any]:

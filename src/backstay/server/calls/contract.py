@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal, NewType, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Literal, NewType, Protocol
 
 from backstay.errors import BackstayError
 from backstay.formats.mvcc import KeyValue
@@ -32,33 +32,33 @@ StreamId = NewType("StreamId", int)
 """A streaming call: Watch, LeaseKeepAlive, Snapshot, RangeStream, Observe, a health watch, or reflection."""
 CallId = NewType("CallId", int)
 """Identifies a call with one answer, so that the handler can answer it later."""
-Token: TypeAlias = bytes | None
+type Token = bytes | None
 """The value of the metadata `token`, or else of `authorization`."""
 
-RangeCall: TypeAlias = tuple[Literal[Op.RANGE], Conn, Token, bytes, bytes, int, int, int]
+type RangeCall = tuple[Literal[Op.RANGE], Conn, Token, bytes, bytes, int, int, int]
 """(op, conn, token, key, range_end, limit, revision, bits): a Range without revision bounds. The bits are defined below."""
-PutCall: TypeAlias = tuple[Literal[Op.PUT], Conn, Token, bytes, bytes, int, int]
+type PutCall = tuple[Literal[Op.PUT], Conn, Token, bytes, bytes, int, int]
 """(op, conn, token, key, value, lease, bits): a Put. The bits are defined below."""
-RawCall: TypeAlias = tuple[Op, Conn, Token, bytes, CallId]
+type RawCall = tuple[Op, Conn, Token, bytes, CallId]
 """(op, conn, token, body, call): any other call with one answer, as protobuf. If the reply is None, `Transport.answer` follows."""
-StreamCall: TypeAlias = tuple[Op, Conn, Token, StreamId, Op, bytes]
+type StreamCall = tuple[Op, Conn, Token, StreamId, Op, bytes]
 """(OPEN | MESSAGE | HALF_CLOSE | CANCEL, conn, token, stream, method, body): an event of a stream.
 
 If the client sends only one request (Snapshot, RangeStream, Observe), this request is the body of OPEN. Otherwise the body of OPEN
 is empty, and each request is a MESSAGE. If a client cancels a `RawCall`, the handler gets a CANCEL with the `CallId` in place of
 the stream, because a cancelled Lock must delete its key. Streams and calls never have the same number."""
-Call: TypeAlias = RangeCall | PutCall | RawCall | StreamCall
+type Call = RangeCall | PutCall | RawCall | StreamCall
 
 # Bits of a RangeCall. The sort order takes two bits and the sort target three, with etcd's enumeration values.
 SERIALIZABLE, KEYS_ONLY, COUNT_ONLY, SORT_ORDER_SHIFT, SORT_TARGET_SHIFT = 1, 2, 4, 3, 5
 # bits of a PutCall
 PREV_KV, IGNORE_VALUE, IGNORE_LEASE = 1, 2, 4
 
-Record: TypeAlias = KeyValue
+type Record = KeyValue
 """(key, create revision, mod revision, version, value, lease), in the order of the protobuf fields."""
-Status: TypeAlias = tuple[int, str]
+type Status = tuple[int, str]
 """A gRPC status and its message, in etcd's exact words."""
-Reply: TypeAlias = int | tuple[int, list[Record] | bytes, bool, int] | bytes | Status | None
+type Reply = int | tuple[int, list[Record] | bytes, bool, int] | bytes | Status | None
 """One of: the revision of a Put; (revision, rows, more, count) of a Range, whose rows may be encoded (`mvcc.encode_rows`); any
 other response as protobuf; the status of a refusal; None for an event of a stream, or if `Transport.answer` follows later."""
 

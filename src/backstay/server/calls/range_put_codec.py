@@ -7,7 +7,7 @@ tuple has no place for one of its fields (bounds of revisions, an unknown sort o
 
 from __future__ import annotations
 
-from typing import TypeAlias, cast
+from typing import cast
 
 from backstay.etcd.pb import rpc_pb2
 from backstay.formats.mvcc import KeyValue, encode_rows
@@ -31,7 +31,7 @@ from backstay.server.calls.methods import Op
 from backstay.server.calls.status_codes import INTERNAL
 from backstay.server.identity import MemberIdentity
 
-RangeReply: TypeAlias = tuple[int, list[KeyValue] | bytes, bool, int]
+type RangeReply = tuple[int, list[KeyValue] | bytes, bool, int]
 """The reply to a Range: (revision, rows, more, count)."""
 RANGE_REPLY_LENGTH = 4
 UNANSWERABLE: Status = (INTERNAL, "backstay: the server has made an answer of the wrong type")

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Protocol, TypeAlias
+from typing import Protocol
 
 from backstay.server.calls.contract import CallId, Conn, Reply, StreamId, Token
 from backstay.server.calls.methods import Op
 
-Answer: TypeAlias = Callable[[Conn, Token, bytes, CallId], Reply]
+type Answer = Callable[[Conn, Token, bytes, CallId], Reply]
 """A unary method: (connection, token, request as protobuf, `CallId` for a later answer). It may raise `Refused`, `DecodeError`, and
 `FormatError` if the store is damaged."""
 

@@ -10,7 +10,6 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
-from typing import TypeAlias
 
 from backstay.errors import FormatError
 from backstay.formats import mvcc, schema
@@ -22,7 +21,7 @@ from backstay.snapshot.salvage.pages import PageRecords, decoded
 from backstay.snapshot.salvage.roots import find_roots, read_bucket
 from backstay.telemetry import SilentProgress
 
-_Stored: TypeAlias = tuple[bytes, bytes, Found | None]
+type _Stored = tuple[bytes, bytes, Found | None]
 """Key and value of an element, and its leaf if that is in the tree of a database."""
 
 _END: _Stored = (b"\xff" * (mvcc.TOMBSTONE_KEY_SIZE + 1), b"", None)

@@ -10,7 +10,7 @@ import itertools
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -18,9 +18,9 @@ if TYPE_CHECKING:
     from backstay.kube.printers.tables import Row
     from backstay.kube.values import JsonObject
 
-SortKey: TypeAlias = tuple[int, float, str]
+type SortKey = tuple[int, float, str]
 """The sort key of an object."""
-_Piece: TypeAlias = tuple[SortKey, int, list[str]]
+type _Piece = tuple[SortKey, int, list[str]]
 
 _FIRST: SortKey = (0, 0, "")
 _HELD_BYTES = 16 << 20

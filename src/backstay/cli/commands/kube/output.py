@@ -10,7 +10,7 @@ import itertools
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.cli.commands.kube.external_sort import Listing, SortKey
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from backstay.kube.values import JsonObject, KubernetesObject
     from backstay.resolve.kube_settings import KubeSettings
 
-    Group: TypeAlias = tuple[Resource | None, Iterable[KubernetesObject]]
+    type Group = tuple[Resource | None, Iterable[KubernetesObject]]
     """A resource and its objects. The resource is None if the user named an object by its key, and its resource is unknown."""
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from backstay.errors import FormatError
 from backstay.kube.printers.json_text import json_of
@@ -30,7 +30,7 @@ from backstay.kube.printers.jsonpath.nodes import (
 from backstay.kube.printers.objects import as_list
 from backstay.kube.values import JsonObject
 
-Arrange: TypeAlias = Callable[[Iterable[tuple[int, list[str]]]], Iterator[list[str]]]
+type Arrange = Callable[[Iterable[tuple[int, list[str]]]], Iterator[list[str]]]
 """Sorts many texts by their numbers; texts with the same number keep their order."""
 
 _ITEMS = Field("items")
