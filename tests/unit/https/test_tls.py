@@ -19,6 +19,7 @@ def test_a_ca_needs_no_key_usage_and_verification_is_only_disabled_on_request(tr
 
 def test_no_other_module_builds_a_client_context() -> None:
     root = Path(backstay.__file__).parent
-    builds = re.compile(r"create_default_context\(|PROTOCOL_TLS_CLIENT|urlopen\(")
+    builds = re.compile(r"create_default_context\(|PROTOCOL_TLS_CLIENT|urlopen\(|PoolManager\(")
     found = {str(file.relative_to(root)) for file in root.rglob("*.py") if builds.search(file.read_text())}
-    assert found == {"https/tls.py", "lab/tools/api_server.py"}  # the lab's script must run without backstay
+    # A pool receives its context from the caller, and the lab's script must run without backstay.
+    assert found == {"https/tls.py", "https/pools.py", "lab/tools/api_server.py"}
