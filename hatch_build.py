@@ -8,8 +8,6 @@ several trees share what was compiled: other people's crates, and the library it
 Cargo's own variable `CARGO_BUILD_TARGET` makes the wheel of another machine, and `BACKSTAY_CARGO_OPTIONS` adds options to `cargo build`.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

@@ -8,8 +8,6 @@ Needs `make peers`, Linux. If etcd cannot keep up with the rate, the figures wou
 On a busy machine, compare only the two times of etcd.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

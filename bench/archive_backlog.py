@@ -4,8 +4,6 @@ The archive is stopped, clients write the backlog, and the archive starts again.
 batches over. Needs `make peers`, Linux, five times the backlog on the disk, and five times the backlog in memory for etcd.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import subprocess

@@ -5,8 +5,6 @@ Beside it, a copy of the database and `restic backup` every quarter of an hour. 
 Takes half a minute; restic needs `make peers`.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

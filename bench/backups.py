@@ -3,8 +3,6 @@
 Needs the same as `bench.files`.
 """
 
-from __future__ import annotations
-
 import sys
 
 from bench import cells_objects, files, table

@@ -11,8 +11,6 @@ version differs from the one before as a new status does: times, counters, a con
     cluster.interval()      the next fifteen minutes, in `PARTS` parts; value None deletes
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A day of the busy cluster, as the runs of a timer meet it and store it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice

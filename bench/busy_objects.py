@@ -1,7 +1,5 @@
 """Turns the values of the busy cluster into objects that Kubernetes could decode. Each keeps its bytes in an annotation."""
 
-from __future__ import annotations
-
 import hashlib
 import string
 from functools import lru_cache

@@ -6,8 +6,6 @@ Real etcd keeps the same records; only its pages are laid out otherwise, by its 
 lets a real etcd have the writes instead, for who wants its pages (some thousand writes a second).
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import sys

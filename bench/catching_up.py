@@ -5,8 +5,6 @@ What that client costs etcd is measured before, and subtracted. A run lasts long
 machine's own pauses. A sleep of the same length shows these.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

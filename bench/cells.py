@@ -4,8 +4,6 @@ Ours and theirs run in turns, so that a machine that slows down slows both; the 
 from a warm page cache; targets are new files on the same file system, removed after each run.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

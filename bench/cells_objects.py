@@ -1,7 +1,5 @@
 """More rows: backups of a running etcd, a point given back, and Kubernetes objects looked at in a file."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from functools import partial

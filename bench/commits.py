@@ -1,7 +1,5 @@
 """The program of another commit, with its own Rust extension, kept in the cache."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tempfile

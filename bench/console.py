@@ -9,8 +9,6 @@ The console runs as a process of its own, as users start it. Each page is reques
 cache; files are in the kernel's cache. Linux only. The first run makes its inputs, which need 2 GiB in the cache directory.
 """
 
-from __future__ import annotations
-
 import argparse
 import http.client
 import json

@@ -1,7 +1,5 @@
 """The sources on which `bench.console` measures. They are made once, in the cache directory, which takes six minutes."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 FILE gets a line with the size of each piece that is read from a directory. This also works with the program of another commit.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

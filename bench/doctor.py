@@ -1,7 +1,5 @@
 """What the check `stalls` adds to `doctor` on a sound cluster: `python -m bench.doctor [--write]`. Needs 1 GB of free space."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

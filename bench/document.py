@@ -8,8 +8,6 @@ The manual has the main tables about backups and recoveries, and bench/results.m
 one machine. A table that was measured with others names them itself.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bench import surroundings

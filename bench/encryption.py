@@ -4,8 +4,6 @@ The store with and without --encryption-config, and a real etcd without encrypti
 each for less than a second: gets and puts of 1 KiB over 16 streams. Needs `make peers`, cargo for the load generator, Linux.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

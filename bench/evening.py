@@ -4,8 +4,6 @@ A namespace is deleted at the end of a busy day. The day's batches are written w
 is restored from them, so that it continues the archive. backstay's clock is moved on by two minutes for each batch.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

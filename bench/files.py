@@ -5,8 +5,6 @@ To see a processor without SHA instructions, set `OPENSSL_ia32cap=:~0x20000000 G
 extension, which hashes for `backup` and `restore`.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Callable, Iterator, Mapping

@@ -3,8 +3,6 @@
 python -m bench.handler        put, get and Kubernetes' update transaction on 100,000 keys, through the handler and below it
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable

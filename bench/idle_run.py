@@ -1,7 +1,5 @@
 """What the look for deleted namespaces costs a run with nothing due: `python -m bench.idle_run [--beside COMMIT]`."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import sys

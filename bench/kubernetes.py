@@ -12,8 +12,6 @@ while another one has the same core, so of `decode` the fastest round counts. Li
 in the cache directory.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import math

@@ -7,8 +7,6 @@ compares the repository with one that has a tenth of the namespaces, each of the
 The two commands of a row run in turns, with their input in the page cache. Linux only; the inputs stay in the cache directory.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

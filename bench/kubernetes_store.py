@@ -5,8 +5,6 @@ brings it to a log-normal size. Per GiB: 190,000 live objects in 220,000 records
 second seed of the tail, one object in a hundred differs: what `diff` is measured on.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import itertools

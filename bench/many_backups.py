@@ -5,8 +5,6 @@ the last hour are real; the runs of the others do not exist, which these command
 the goals for 10,000 backups.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

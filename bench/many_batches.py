@@ -7,8 +7,6 @@ measures the source tree of another version on the same repository. To save time
 links to one file of their hour, except the last batch of each hour: a command pays for them as for any other batch.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import os

@@ -3,8 +3,6 @@
 It takes four minutes. The exit status is 1 if a goal is missed. Needs `make peers`, and Linux.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

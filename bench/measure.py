@@ -5,8 +5,6 @@ cost nothing when memory is short), of the program and of the processes that it 
 exit is seen at once through a pidfd; sampling every few milliseconds can miss a short spike.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import select

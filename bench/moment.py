@@ -6,8 +6,6 @@ serve      `backstay serve --from REPO --at SECOND`, until it answers
 Needs `make peers`. On a busy machine, compare only the processor time.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import resource

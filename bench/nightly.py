@@ -3,8 +3,6 @@
 Needs zstd, and eight times the size of the store on the disk.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

@@ -4,8 +4,6 @@ etcd is real. The kubelet and the API server are the stand-ins of the tests, bec
 both sides. Needs the peers of `make peers`, and six times the largest store in free space.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -5,8 +5,6 @@ in turns, which serve the same data directory, one after the other. For each pag
 quarter of an hour for 8 GiB. Needs `make peers`, Linux, and twice the store of disk.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

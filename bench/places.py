@@ -1,7 +1,5 @@
 """Repositories to measure on: ours, and one of restic's."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bench.cells import OURS, Program

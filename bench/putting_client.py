@@ -4,8 +4,6 @@ Prints the time of every answer (seconds, the machine's monotonic clock) as a JS
 keys, so that the store does not grow into another one while it is measured.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

@@ -3,8 +3,6 @@
 The repository has the backups of 30 days, as the tier `production` keeps them, and the record of the whole year.
 """
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from datetime import UTC, datetime

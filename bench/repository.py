@@ -10,8 +10,6 @@ objects and writes of the same sizes, so bytes go with it. At 0.1, the usual one
 processors; at 1 half an hour. Needs the peers of `make peers` and Linux.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

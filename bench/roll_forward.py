@@ -10,8 +10,6 @@ The goal for `roll` is twice the time of etcd, in 300 MiB of private memory. The
 Needs `make peers`. On a busy machine, compare only the processor time.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

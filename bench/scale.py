@@ -6,8 +6,6 @@ compaction    processor time of one after 5 writes, and the longest that a get t
 Each figure should be the same for every number of keys. Needs `make peers`, Linux.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

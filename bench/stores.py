@@ -5,8 +5,6 @@ history that is dense: updates, some deletions and new keys. Per GiB: 220,000 re
 log-normal size (most 1-5 KB, a few 100 KB) and bytes that are neither constant nor repeated.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 import os

@@ -1,7 +1,5 @@
 """What a bench ran beside and on: the newest etcd that is here, and the machine."""
 
-from __future__ import annotations
-
 import os
 import platform
 import subprocess

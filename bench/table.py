@@ -1,7 +1,5 @@
 """The rows as a Markdown table, with what they were measured on."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from bench.cells import Row

@@ -3,8 +3,6 @@
 Needs eight times the size of the store on the disk.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

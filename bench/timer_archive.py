@@ -3,8 +3,6 @@
 First a real etcd gets two minutes of a busy cluster's writes before each run. Then the rest of a day is added as batches.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

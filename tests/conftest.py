@@ -1,7 +1,5 @@
 """What all tests share: peers, etcd processes that end with their test, and the summary of what could not run."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

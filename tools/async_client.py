@@ -8,8 +8,6 @@ really differs is written by hand: connections, tasks, and `keep_alive`. A test 
 synchronous client.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import subprocess

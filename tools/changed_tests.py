@@ -1,7 +1,5 @@
 """Chooses the unit tests of what has changed, for `make check`. It aims at a quick answer; the suites run everything."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ The package names the version of backstay, and the image that its pods run. Same
 of every file.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import shutil

@@ -3,8 +3,6 @@
 It replaces the definition `configuration`, which is the last one of the file. The rest is written by hand.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -4,8 +4,6 @@ Unlike ruff, radon also counts the branches inside expressions. The older functi
 That list only shrinks: an entry whose function is gone, or has become simple enough, must be deleted.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path

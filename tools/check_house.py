@@ -15,8 +15,6 @@ command that nobody copies carries `house: allow-command`. A definition that
 others call, programs above all, says who: `# used by: programs`. Methods that a class of another package wants need not.
 """
 
-from __future__ import annotations
-
 import ast
 import functools
 import gc

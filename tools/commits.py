@@ -1,7 +1,5 @@
 """The files of an earlier commit, from the history of this checkout."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import tarfile

@@ -4,8 +4,6 @@ It only names the findings, which codes.md explains. It spells out the remedies 
 `tools.generate_reference` calls it. The text between the two markers is replaced; the rest of a page is written by hand.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path

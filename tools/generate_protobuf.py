@@ -11,8 +11,6 @@ Then run `python -m tools.request_classes`, which writes the requests of the log
 own (`etcd/messages/methods.py`).
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 import tempfile

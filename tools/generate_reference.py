@@ -8,8 +8,6 @@
 `--check` writes nothing and fails when a page is stale; a test runs it, so an undocumented command or code fails the build.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections import Counter

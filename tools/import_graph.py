@@ -3,8 +3,6 @@
 A graph maps each module to the modules that it imports, each with the line of the import.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence

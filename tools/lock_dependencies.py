@@ -3,8 +3,6 @@
 The locks hold for every platform that we promise, and name no registry: whoever installs uses their own.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

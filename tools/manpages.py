@@ -8,8 +8,6 @@ A page is complete: the options that the reference explains once stand in the pa
     docs/reference/ctl.md        ## backstay ctl get   the same; what all of them take            ->  backstay-ctl.1
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterator

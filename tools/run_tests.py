@@ -4,8 +4,6 @@ The first stage that fails ends the run, and the last lines say which it was, wh
 after `--` go to pytest.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import shutil

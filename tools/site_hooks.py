@@ -4,8 +4,6 @@ The README becomes the home page, and the other pages beside it join the manual.
 its pages. The navigation follows the index, docs/README.md.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -5,8 +5,6 @@
 DIRECTORY is a local copy. `pip install cryptography`. Understood by docs/formats/repository.md alone.
 """
 
-from __future__ import annotations
-
 import argparse
 import base64
 import hashlib

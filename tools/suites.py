@@ -3,8 +3,6 @@
 The folder of a test decides its suite. `suites_of` has the exceptions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@
 etcd does not wait for its disk here: a client is measured, not a disk. Each takes its turn alone.
 """
 
-from __future__ import annotations
-
 import json
 import queue
 import subprocess

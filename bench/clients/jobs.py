@@ -8,8 +8,6 @@ The jobs: write a key and read it back; read all below a prefix; add 1 unless an
 print changes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import json

@@ -1,7 +1,5 @@
 """Starts `backstay serve` and a real etcd with the same flags, on free ports of the loopback."""
 
-from __future__ import annotations
-
 import ssl
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 They run against servers that `both` starts on the loopback, and against nothing else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from backstay.etcd.pb import rpc_pb2 as rpc

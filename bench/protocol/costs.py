@@ -5,8 +5,6 @@ servers, and the longest time that another client waited for /health meanwhile. 
 exit status is 1 if `serve` takes more than twice etcd's time and more than 50 ms, or lets the other client wait for a second.
 """
 
-from __future__ import annotations
-
 import argparse
 import selectors
 import socket

@@ -4,8 +4,6 @@ Prints the cases that one of them fails. The exit status is 1 if `serve` fails a
 `go install github.com/summerwind/h2spec/cmd/h2spec@latest`.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

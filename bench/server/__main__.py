@@ -5,8 +5,6 @@ and a machine that does nothing else. What an interruption left goes on with --c
 bench/results.md and the chart. Needs `make peers`, cargo for the load generator, Linux.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

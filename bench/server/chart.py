@@ -1,7 +1,5 @@
 """The picture for README: one bar a job, as long as ours is better than etcd; etcd itself is the line at 1."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 from pathlib import Path

@@ -4,8 +4,6 @@ A ratio is ours / etcd's. Rates are better when they are more, times and memory 
 cells is judged by the worst of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The load generator: one thread in Rust, so that of two cores the server has one for itself."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

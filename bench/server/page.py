@@ -1,7 +1,5 @@
 """The tables: with the goals for who works on the speed, a section of bench/results.md for who reads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bench import surroundings

@@ -4,8 +4,6 @@
 {"round": 0, "side": "ours", "cell": "put 16 over 1", "figures": {"rate": 21000.0, ...}}
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import asdict, dataclass

@@ -6,8 +6,6 @@ big         memory with 100,000 keys of 1 KiB; then puts while both make checkpo
 start       from exec to the first answered get, on 1 GiB
 """
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping

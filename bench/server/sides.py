@@ -1,7 +1,5 @@
 """The two servers. Both wait for the same disk, and one is loaded at a time."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterator, Mapping

@@ -3,8 +3,6 @@
 A round takes about eight minutes and 8 GiB of memory. The exit status is 1 if a goal is missed. Needs `make peers`, and Linux.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import math

@@ -3,8 +3,6 @@
 It is a process of its own, so that the large answers do not delay it.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """The large requests. The jobs of one session run in order, on one freshly filled server."""
 
-from __future__ import annotations
-
 import itertools
 import random
 import time

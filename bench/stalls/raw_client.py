@@ -1,7 +1,5 @@
 """A client that does not decode its answers, so that a large one costs little processor time."""
 
-from __future__ import annotations
-
 import queue
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator

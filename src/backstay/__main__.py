@@ -4,8 +4,6 @@ It does everything that must happen before other imports, and turns signals into
 `finally` cleans up. Then it passes the arguments to `cli.app.run`, which determines the exit status.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import os

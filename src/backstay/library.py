@@ -7,8 +7,6 @@ A `Backup` is a read-only mapping from a key's text to the object as the API ser
 keeps only their positions in memory, and works the same for a snapshot file, a data directory, a repository and a running etcd.
 """
 
-from __future__ import annotations
-
 import os
 import warnings
 import weakref

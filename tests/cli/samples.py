@@ -1,7 +1,5 @@
 """Commands that exist only for the tests of the frame: an own one, one with etcd's exit statuses, and their table."""
 
-from __future__ import annotations
-
 import click
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """What a member of several wrote to its log and did not know to be committed: told by every command, and taken when asked for."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

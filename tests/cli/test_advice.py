@@ -1,7 +1,5 @@
 """Advice has real values, and fits the command that printed it."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

@@ -3,8 +3,6 @@
 The oracle knows the world. It reads exit statuses, outcomes and the names of things, and none of our wording.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """`backup`, `list`, `tag`, `hold` and `delete` without a repository: in `near` (format 2), `far` (format 1) and plain `files`."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

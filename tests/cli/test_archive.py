@@ -1,7 +1,5 @@
 """What `list`, `verify` and `restore` say about an archive, as somebody types it."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,7 +1,5 @@
 """What people type in a first hour works, or is answered with its cause: names, paths, keys and addresses in every usual form."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 import time

@@ -1,7 +1,5 @@
 """etcd loses its keys while backups go on: the last good backup is held and reported until a person has decided."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

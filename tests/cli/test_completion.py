@@ -1,7 +1,5 @@
 """TAB offers what a command takes: files, repositories, `live`, kinds, namespaces and names, as kubectl does."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

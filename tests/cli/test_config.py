@@ -1,7 +1,5 @@
 """`backstay config check` and `config explain`: what they print, what they exit with, and which file they take."""
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile

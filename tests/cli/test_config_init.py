@@ -1,7 +1,5 @@
 """`backstay config init`: from a host without a configuration to a saved and restored backup."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from pathlib import Path

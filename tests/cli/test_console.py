@@ -1,7 +1,5 @@
 """`backstay console` as a process: it prints the link, serves the source, and ends with Ctrl-C."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

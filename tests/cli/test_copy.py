@@ -1,7 +1,5 @@
 """`backstay copy`: what a copy may be behind, and that it restores."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

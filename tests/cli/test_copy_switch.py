@@ -1,7 +1,5 @@
 """`copy --switch`: concurrent changes, corruption on either side, `kill -9`, and the forwarding note at the old location."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

@@ -1,7 +1,5 @@
 """What `backstay ctl` has beyond etcdctl: plans, yaml, refusals before anything is sent, and failures that are explained."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """`backstay defragment` on three real members, out of space and with one missing; then on the directory of one that is stopped."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`backstay deploy` as people type it: what is printed can be applied as it is, what is written overwrites nothing."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`deploy systemd --start`: after two commands there is a backup in every place, and systemd makes the next ones."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

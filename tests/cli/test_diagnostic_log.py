@@ -1,7 +1,5 @@
 """The log of a scheduled run names the cause of a slow or failed backup, and has no secret and no value."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

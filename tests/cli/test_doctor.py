@@ -1,7 +1,5 @@
 """`backstay doctor` as an administrator types it, with nothing alive: clear words, one cause, and nothing changed."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """A host whose disk was emptied, and whose backups lie in a repository: `doctor` leads to `recover`."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What can befall the etcd of a host, on every kind of host: doctor names the cause, and a command that the host has."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

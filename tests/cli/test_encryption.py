@@ -1,7 +1,5 @@
 """An encrypted store as its users meet it: a key file, `serve --encryption-config`, and a change of the key."""
 
-from __future__ import annotations
-
 import os
 import signal
 import tarfile

@@ -1,7 +1,5 @@
 """`estimate` on two snapshots: bytes as a backup writes them, and nothing left over."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

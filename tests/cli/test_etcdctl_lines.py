@@ -1,7 +1,5 @@
 """etcdctl's lines run without `ctl`, and a mistake in backstay's own `get` stays an error."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

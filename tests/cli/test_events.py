@@ -1,7 +1,5 @@
 """A loss is one event with one message in all repositories, and it has an end."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A backup expires only if a later one was compared with it, or if a person has released it."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`backstay explain`: every code is explained, and the table of finding modules is complete."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`backstay explain` with a message as people paste it: every row of the troubleshooting table has a way in."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

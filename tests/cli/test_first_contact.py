@@ -1,7 +1,5 @@
 """The wrong turns of somebody who tries a store for the first time lead back to the way."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

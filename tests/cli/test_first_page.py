@@ -1,7 +1,5 @@
 """What somebody meets who types `backstay` for the first time."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The first restore of somebody who is new: wrong keys, places that exist, and what to type afterwards."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

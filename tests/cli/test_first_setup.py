@@ -1,7 +1,5 @@
 """Slips of people who set up backups for the first time are answered with their cause, before anything is contacted."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The frame around the commands: parsing on both sides of a command, exit statuses, and the text of errors."""
 
-from __future__ import annotations
-
 import json
 import re
 

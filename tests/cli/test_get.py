@@ -1,7 +1,5 @@
 """`backstay get`: the value in every form, and Secrets that stay off the screen."""
 
-from __future__ import annotations
-
 import base64
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """One grammar for all commands: the order and the spelling of options do not change their values."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`backstay hashkv`: etcdutl's answers and errors, from a file that stays as it is."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from pathlib import Path

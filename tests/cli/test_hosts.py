@@ -1,7 +1,5 @@
 """What --hosts checks before it looks at etcd: names, access, versions and clocks."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What backstay.toml says need not be typed: the repository, the place of an id, and the settings of the cluster."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`import`: dated files of all kinds become points with their times; forks are recognised, bad files left out."""
 
-from __future__ import annotations
-
 import bz2
 import contextlib
 import gzip

@@ -1,7 +1,5 @@
 """A command loads what it uses: at the sizes of most clusters, imports take longer than the work."""
 
-from __future__ import annotations
-
 import lzma
 import subprocess
 import sys

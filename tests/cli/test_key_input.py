@@ -1,7 +1,5 @@
 """A key never has to be stored on the host: it may come through a pipe, or from a hidden prompt."""
 
-from __future__ import annotations
-
 import io
 import os
 import pty

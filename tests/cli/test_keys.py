@@ -1,7 +1,5 @@
 """`backstay keys` over a snapshot file and a data directory: what is listed, in every format, and what is refused."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Keys belong to the set-up: one kit serves all copies, and one command changes all of them."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Backups are healthy only if their private keys would survive the loss of the host."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

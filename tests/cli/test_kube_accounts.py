@@ -1,7 +1,5 @@
 """`kube restore`, `kube lost` and `kube export` name what they leave out, and say only what is true about data."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

@@ -1,7 +1,5 @@
 """`kube diff`, `lost`, `export`, `audit` and `trace` as typed: what they print, how they end, what they write."""
 
-from __future__ import annotations
-
 import json
 import re
 import stat

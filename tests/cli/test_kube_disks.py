@@ -1,7 +1,5 @@
 """`kube restore` never endangers a disk, and judges the disk of every claim that the selection uses."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """`backstay kube dump`: choosing, older revisions, a running etcd, and options that do not fit together."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

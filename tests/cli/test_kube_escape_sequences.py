@@ -1,7 +1,5 @@
 """Anybody who may write an object chooses its text. No command lets that text control the terminal of an administrator."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`backstay kube get`: kubectl's grammar over a real cluster's snapshot."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A command that prints a Secret without its values names --show-secrets, on stderr."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

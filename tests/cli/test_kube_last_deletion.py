@@ -1,7 +1,5 @@
 """Without --at, `kube lost` and `kube restore` take the last state of a repository in which the chosen objects were whole."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Lists that do not fit into memory come out as short ones do, and hold little of it."""
 
-from __future__ import annotations
-
 import random
 import sys
 import tracemalloc

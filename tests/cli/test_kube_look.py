@@ -1,7 +1,5 @@
 """`backstay kube tree`, `counts`, `top`, `search` and `history` over a real cluster's snapshot."""
 
-from __future__ import annotations
-
 import base64
 import json
 import shutil

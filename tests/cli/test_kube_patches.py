@@ -1,7 +1,5 @@
 """--exclude and --patch of `kube restore` and `kube export`, as typed."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """In a repository, the `kube` commands read the ranges of keys that they need, and answer as if they had read everything."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`kube restore` and `kube lost` use what only the running etcd has, and a restore ends with what is still different."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """What `kube restore --replace` refuses to remove. tests/kubernetes/test_restore_moving.py has the journeys with controllers."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

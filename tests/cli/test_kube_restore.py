@@ -3,8 +3,6 @@
 `tests/kubernetes` has the same on real API servers with their controllers.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

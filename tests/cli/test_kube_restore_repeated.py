@@ -1,7 +1,5 @@
 """A `kube restore` that is repeated without its obstacle ends like one that never had it, on generated families of objects."""
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`backstay kube shell`: what its API answers, and how it runs a program. `tests/kubernetes` tries real kubectl and helm."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

@@ -1,7 +1,5 @@
 """Commands that look at two sources: what is said about a repository is not said of the other one."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

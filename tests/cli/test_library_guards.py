@@ -1,7 +1,5 @@
 """What the command line refuses to look into, the library refuses too, with the same error: each guard through every door."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import shutil

@@ -1,7 +1,5 @@
 """A member whose log lies on a disk of its own: every offline command reads it there, told or not."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

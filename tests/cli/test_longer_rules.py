@@ -1,7 +1,5 @@
 """The retention rules become longer, while another host has marked backups under the old ones."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

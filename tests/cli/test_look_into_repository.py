@@ -1,7 +1,5 @@
 """`get` and `keys` on a repository: by address, directory or name, at a point or a revision of its history."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

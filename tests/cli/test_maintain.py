@@ -1,7 +1,5 @@
 """`maintain = true`: one host tests and deletes its backups, with one policy for all commands, and says why a backup stays."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

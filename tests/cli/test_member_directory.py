@@ -1,7 +1,5 @@
 """A member's directory, named at any of its levels: nobody gets the database without its log unawares."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

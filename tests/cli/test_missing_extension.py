@@ -1,7 +1,5 @@
 """An installation without the Rust extension says what that costs."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.cli.app import run

@@ -1,7 +1,5 @@
 """Nothing found is not nothing there: what a source holds instead is said, and what is not known is still listed and named."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What people see on a terminal: nothing wider than it, colours for errors and warnings, and neither in a pipe."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

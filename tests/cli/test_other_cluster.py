@@ -1,7 +1,5 @@
 """An etcd that merely runs on this machine is not taken for the cluster of a backup."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 Each command runs in a separate process. With `-s`, the tests print its CPU time and peak memory.
 """
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

@@ -1,7 +1,5 @@
 """`backstay pki`: what it shows, its statuses, and a real etcd that lets in who has its certificates."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

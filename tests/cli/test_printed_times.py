@@ -1,7 +1,5 @@
 """Each time that `list`, `status` and the console print for a backup selects that backup with --at, given its zone."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """backstay as a process: signals, closed pipes, full disks and completion."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

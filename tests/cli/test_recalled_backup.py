@@ -1,7 +1,5 @@
 """A backup that was recalled after a sweep had deleted its history: it has only its own revision, until a copy repairs it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

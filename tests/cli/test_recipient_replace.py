@@ -1,7 +1,5 @@
 """`recipient replace`: the old keys open nothing and grant nothing, and the new ones open everything."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

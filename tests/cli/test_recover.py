@@ -1,7 +1,5 @@
 """`backstay recover` as a person meets it: the plan, the refusals with their next step, the report."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

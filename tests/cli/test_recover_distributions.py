@@ -3,8 +3,6 @@
 No distribution runs here. Where a test types a printed command, a script stands in for the distribution's program.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

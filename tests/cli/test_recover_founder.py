@@ -1,7 +1,5 @@
 """Hosts with equal data agree on one founder: by the lines that they print, and by the commands that a refusal names."""
 
-from __future__ import annotations
-
 import re
 import socket
 from pathlib import Path

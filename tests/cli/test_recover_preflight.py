@@ -1,7 +1,5 @@
 """`recover` stops nothing that could not start again, says what it does not know, and can always be overruled."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterator
 from dataclasses import replace

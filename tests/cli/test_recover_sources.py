@@ -1,7 +1,5 @@
 """`backstay recover` chooses its source. A real etcd makes the data once; each test puts some of it on a host, and plans."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import itertools

@@ -1,7 +1,5 @@
 """`backstay report`, and what the commands outside `run` leave in the record."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`init`, `backup`, `list`, `show`, `verify`, `check`, `restore` from the command line: results, refusals, exit statuses."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`backup --with-companions`, `show`, `restore --companions`: what is stored beside etcd, who reads it, and how it comes back."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`hold add`, `hold list`, `hold remove` from the command line."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`recipient test|rewrap|rotate`, `revoke`, `admit`: what each changes, what it refuses, and that --dry-run changes nothing."""
 
-from __future__ import annotations
-
 import socket
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """REPO as a name of backstay.toml: every command takes it, with the settings that belong to it; a wrong name is answered."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What `status` and a drill ask of a bucket, where each request and each byte costs money."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`restore --plan` on a backup of a real Kubernetes: what will be there, every volume, and what no etcd holds."""
 
-from __future__ import annotations
-
 import base64
 import lzma
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`restore` of a repository: revisions between points, members of a new cluster, leases; `tag`; `backup --hold`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`snapshot restore --roll-forward` as people type it, also with a real etcd whose disk has become full."""
 
-from __future__ import annotations
-
 import json
 import resource
 import shutil

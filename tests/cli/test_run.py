@@ -1,7 +1,5 @@
 """`backstay run --once` and `status` as a timer and a person meet them: what is due, what fails alone, what is reported."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

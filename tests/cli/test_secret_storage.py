@@ -1,7 +1,5 @@
 """Webhook URLs and new keys are stored neither in backstay.toml, nor in a ConfigMap, nor in a git working tree."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

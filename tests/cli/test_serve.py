@@ -1,7 +1,5 @@
 """`backstay serve` as its users meet it: etcd's flags, log lines and signals; clear errors that change nothing."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

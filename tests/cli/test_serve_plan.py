@@ -1,7 +1,5 @@
 """`serve --dry-run` promises nothing that `serve` would refuse."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

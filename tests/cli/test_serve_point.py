@@ -1,7 +1,5 @@
 """`serve --from REPO`: a point as a read-only etcd, of which nothing is left on a disk, however it ends."""
 
-from __future__ import annotations
-
 import os
 import signal
 from pathlib import Path

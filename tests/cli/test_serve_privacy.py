@@ -1,7 +1,5 @@
 """`serve --from` is open only to its owner, and no web page can use `serve` unless --cors allows it."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

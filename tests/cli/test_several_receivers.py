@@ -1,7 +1,5 @@
 """Each receiver in `alert` gets each alert once, whatever happens to the others."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

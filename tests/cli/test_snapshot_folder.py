@@ -1,7 +1,5 @@
 """A folder of snapshot files works where a repository does, and no command guesses which file is meant."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """`backstay snapshot restore`: etcd's flags and exit statuses, the plan, the report, and errors that name the next step."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -1,7 +1,5 @@
 """`backstay snapshot rotate` as a user meets it."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

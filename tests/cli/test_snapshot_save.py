@@ -1,7 +1,5 @@
 """`backstay snapshot save` as a user meets it: messages, formats, exit statuses, dry runs, and every way to go wrong."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

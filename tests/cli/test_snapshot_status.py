@@ -1,7 +1,5 @@
 """`backstay snapshot status`: etcd's numbers, formats and exit statuses; a clear error where etcd panics."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

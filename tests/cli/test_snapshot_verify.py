@@ -1,7 +1,5 @@
 """`backstay snapshot verify`: the report in every format, and an exit status from the worst finding."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 from pathlib import Path

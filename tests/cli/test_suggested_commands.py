@@ -1,7 +1,5 @@
 """What backstay suggests is typed exactly as it is printed: it parses, means the right thing, and does nothing else."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 from collections.abc import Iterable, Mapping

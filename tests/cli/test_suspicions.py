@@ -1,7 +1,5 @@
 """Many missing keys are a suspicion, which keeps a backup and does nothing else. A recovery decides only what it has shown."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

@@ -3,8 +3,6 @@
 The commands and variables are those of the generated unit and CronJob. tests/cluster has the real systemd and kubelet.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`repair --upgrade-format`: its plan, and what it refuses."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`verify` accepts a data directory, and explains one that has no WAL."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

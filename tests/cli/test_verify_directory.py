@@ -1,7 +1,5 @@
 """`snapshot verify` and `hashkv` on data directories: the log's tail counts, and damage of either is named."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`backstay version` says which implementation runs, and why it is Python where it is; so do the server's log and metrics."""
 
-from __future__ import annotations
-
 import json
 import urllib.request
 from pathlib import Path

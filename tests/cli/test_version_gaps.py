@@ -3,8 +3,6 @@
 `tests/model/test_handover_to_etcd.py` has real etcd on the results.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """What somebody is told who waits: that work goes on, or that memory did not suffice for it."""
 
-from __future__ import annotations
-
 import json
 import logging
 import threading

@@ -1,7 +1,5 @@
 """Guests for `make test-cluster`. Each test gets copies of saved disks; a failed one leaves the logs of its guests behind."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Iterator

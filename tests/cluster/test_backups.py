@@ -1,7 +1,5 @@
 """Backups on a real kubeadm node, typed as the guides print them: by hand, by systemd, by the CronJob and by the chart."""
 
-from __future__ import annotations
-
 import backstay
 from tests.support.kubernetes.real_cluster import ETCD_MANIFEST, Boot, Host, Scenario
 from tools.cluster.images import REGISTRY

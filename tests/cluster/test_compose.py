@@ -1,7 +1,5 @@
 """One service of compose under a real docker: no published port, settings in variables, and a user other than root."""
 
-from __future__ import annotations
-
 from tests.support.kubernetes.guest_ledger import QUOTA_BYTES, Ledger
 from tests.support.kubernetes.real_cluster import Boot
 from tools.cluster.disks import WITHOUT_KUBELET

@@ -1,7 +1,5 @@
 """`doctor` on a real node: it names the cause, `--fix` repairs it with all keys, and `--undo` gives the same bytes back."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

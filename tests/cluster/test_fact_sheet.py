@@ -1,7 +1,5 @@
 """What `doctor` shows on a real node, where no rule of its own knows the cause, or where etcd is gone."""
 
-from __future__ import annotations
-
 import re
 
 from tests.support.incidents.screen_size import excess_of

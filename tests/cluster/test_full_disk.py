@@ -1,7 +1,5 @@
 """A real kubeadm node with README's set-up and its real timer: the disk fills until etcd dies."""
 
-from __future__ import annotations
-
 import re
 import time
 

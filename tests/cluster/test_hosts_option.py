@@ -1,7 +1,5 @@
 """`--hosts` on three real hosts, through their sshd and sudo. Each accident takes one command and one confirmation."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

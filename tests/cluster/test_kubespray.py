@@ -3,8 +3,6 @@
 kubespray itself does not run. The tests move the files of a kubeadm node to the places where kubespray has them.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import tomllib

@@ -1,7 +1,5 @@
 """A real control plane of one node dies, and `doctor` and `recover` bring it back."""
 
-from __future__ import annotations
-
 from tests.support.kubernetes.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
 from tools.cluster.images import CONTROL_PLANE, PAUSE, REGISTRY
 from tools.cluster.root import INSTALLED, UPGRADE

@@ -1,7 +1,5 @@
 """`backstay serve` takes the place of a real cluster's etcd, on its directory, and gives it back."""
 
-from __future__ import annotations
-
 import yaml
 
 from tests.support.kubernetes.real_cluster import ETCD_MANIFEST, Host, Scenario

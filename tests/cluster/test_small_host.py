@@ -1,7 +1,5 @@
 """A host that is too small for its drill, under a real memory limit. It has an etcd, but no Kubernetes."""
 
-from __future__ import annotations
-
 import quopri
 
 import pytest

@@ -1,7 +1,5 @@
 """Three members with passwords under the real kubelet, with the variables, the paths and the user of Bitnami's chart."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Three hosts that `kubeadm join --control-plane` has made, each with its etcd and its API server."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

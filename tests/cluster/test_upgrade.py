@@ -1,7 +1,5 @@
 """A real kubeadm node that 0.9.0 has set up: the upgrade, the archive, a reboot, and deletions that only the timer sees."""
 
-from __future__ import annotations
-
 import base64
 import re
 

@@ -4,8 +4,6 @@ run = Program([str(peer.etcdctl)], flags=("--endpoints=127.0.0.1:2379",))
 for step, outcome in replay(STEPS, run, known={"address": ..., "directory": ...}): ...
 """
 
-from __future__ import annotations
-
 import os
 import selectors
 import signal

@@ -10,8 +10,6 @@ sizes, indices of the log) a step names itself by its `normalisers`.
 Nothing here knows which tool or which server it is; `test_ctl_against_etcdctl` and the suite of tools do.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace

@@ -6,8 +6,6 @@ One JSON list on standard output: what each step gave, without ids, times and si
 backstay and a real etcd and compares. Nothing here knows which of the two it talks to, and nothing of backstay is imported.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import io

@@ -1,7 +1,5 @@
 """Requests of HTTP, one after the other, that a real etcd and backstay must answer alike; and what may differ in an answer."""
 
-from __future__ import annotations
-
 import http.client
 import re
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Alerts arrive at a real mail server and at a real Alertmanager."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from datetime import UTC, datetime, timedelta

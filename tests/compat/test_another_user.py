@@ -1,7 +1,5 @@
 """While commands run, another user of the host reads no key, no password and no stored value: SECURITY.md names the exceptions."""
 
-from __future__ import annotations
-
 import base64
 import os
 import tempfile

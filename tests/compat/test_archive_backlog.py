@@ -1,7 +1,5 @@
 """The archive catches up with a backlog on a real etcd: from watches, or from a snapshot. Every revision arrives once."""
 
-from __future__ import annotations
-
 import logging
 import math
 import os

@@ -1,7 +1,5 @@
 """`backstay run` keeps the archive that a tier asks for, `restore --at` goes back to a second, and `status` names problems."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

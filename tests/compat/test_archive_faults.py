@@ -1,7 +1,5 @@
 """The archive while etcd is restored, compacted or asleep, and while the repository is away: nothing is missing without a hole."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -1,7 +1,5 @@
 """The archive of running etcds of every release, and of our server: any revision comes back with the HashKV of its source."""
 
-from __future__ import annotations
-
 import random
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The asynchronous client against the oldest and the newest release: streams above all, across a restart of the server."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Callable, Coroutine

@@ -5,8 +5,6 @@ on each release of etcd and on the embedded store. What the source answered when
 every range at every revision that was still held, HashKV, leases, users and roles, byte for byte the buckets.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

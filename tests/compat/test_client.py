@@ -1,7 +1,5 @@
 """Every service of the synchronous client, on every release: one server per release, each test with keys of its own."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 

@@ -1,7 +1,5 @@
 """The Python client in a program whose standard library eventlet has patched, as in OpenStack."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """`cluster kill` and `cluster empty`: a member of a cluster on this machine is broken on purpose, and comes back."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import replace

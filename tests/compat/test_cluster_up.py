@@ -1,7 +1,5 @@
 """`backstay cluster`: a real cluster on this machine, new, restored and grown; its leader is killed while it is written to."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

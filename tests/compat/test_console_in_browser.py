@@ -4,8 +4,6 @@ A number in the name of a test is that of its check in the console's specificati
 `python -m bench.console`.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

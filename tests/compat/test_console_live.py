@@ -1,7 +1,5 @@
 """The console on a running etcd: its members, the lease of a key, and the comparison of a backup with it."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

@@ -5,8 +5,6 @@ Most steps of ours run in this process, because a Python takes longer to start t
 or start a program get a process of their own.
 """
 
-from __future__ import annotations
-
 import contextlib
 import datetime
 import re

@@ -1,7 +1,5 @@
 """What the verdict makes of real members that have passwords, and no quorum for a login."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The timer notices a deleted namespace, saves its last state, and tells once. `status`, `kube lost` and the console agree."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

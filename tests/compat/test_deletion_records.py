@@ -1,7 +1,5 @@
 """The record of a deletion has its last saved state, in the archive or in an extra backup, and every command names that state."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

@@ -1,7 +1,5 @@
 """`config init` and `deploy systemd --hosts` set up all hosts of a cluster, and can be repeated."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from typing import Any

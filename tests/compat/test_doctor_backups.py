@@ -1,7 +1,5 @@
 """`doctor` knows how the last scheduled backup has ended."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A drill starts a real etcd on the restored file and believes only what it answers."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

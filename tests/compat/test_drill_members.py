@@ -1,7 +1,5 @@
 """`drill --members`: a backup becomes a whole cluster, every member is asked, and what is wrong is named."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from pathlib import Path

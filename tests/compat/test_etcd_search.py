@@ -1,7 +1,5 @@
 """A drill finds the etcd of its host wherever it is, and never runs a program that a stranger has chosen."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

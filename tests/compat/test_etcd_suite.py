@@ -3,8 +3,6 @@
 It runs where the suite has been compiled: `make etcd-suite` does that, three minutes, once. The one-member form, so with TLS.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

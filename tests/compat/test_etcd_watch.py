@@ -1,7 +1,5 @@
 """`run` watches a real etcd: the alert begins, is shown everywhere, and ends, and the backups are not affected."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

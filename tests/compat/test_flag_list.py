@@ -1,7 +1,5 @@
 """Every flag that real etcds print in their help stands in our table, with their default."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

@@ -3,8 +3,6 @@
 They live in an environment of their own (`make peers`), for they want other versions of protobuf than we do.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Sequence

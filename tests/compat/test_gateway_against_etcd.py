@@ -1,7 +1,5 @@
 """HTTP: the same requests to a real etcd and to backstay. The answers are equal, but for ids, sizes, times and two spaces."""
 
-from __future__ import annotations
-
 import json
 from http.client import HTTPConnection
 

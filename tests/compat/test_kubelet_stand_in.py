@@ -1,7 +1,5 @@
 """The etcd of a test's control plane does not outlive the test, however that ends."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The services v3lock and v3election: the same answers and refusals as a real etcd, waiting included."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Backups and the watch find a member with different data, without making a member compute a hash."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

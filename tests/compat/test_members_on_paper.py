@@ -1,7 +1,5 @@
 """A member that was added to `backstay serve` is known to it after a kill, and joins as soon as real etcd owns the directory."""
 
-from __future__ import annotations
-
 import time
 import urllib.request
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """/metrics: what dashboards for etcd look for is there, with etcd's types and labels."""
 
-from __future__ import annotations
-
 import re
 import urllib.request
 

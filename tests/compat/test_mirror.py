@@ -1,7 +1,5 @@
 """`ctl make-mirror` copies what is there and follows what comes, from a real etcd into another store."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

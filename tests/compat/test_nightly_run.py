@@ -1,7 +1,5 @@
 """The first run of a day reads each copy back once, and starts one etcd for all copies that restore the same file."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections import Counter

@@ -1,7 +1,5 @@
 """A question about the past goes to all copies, and every command gives the same answer. The keys have left the hosts."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

@@ -1,7 +1,5 @@
 """The peers themselves: each release starts, keeps what it was given over a kill, and forms a cluster."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The etcd that proves a restore serves the whole cluster, and is reached by nobody but who started it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """`restore-keys` puts keys of a backup back into a running etcd, beside clients that go on writing to the same prefix."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ TTLs and times left, the keys of API servers (`masterleases`), and a lease that 
 restored in each way that leases can be, and asked of the server that starts on it: the embedded one, and real etcd.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A restored point in a server: revisions go forward (promise P20), and an older revision is what it was (P3, P5)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Scheduled backups get their room first: before the archive and extra backups, also those of another cluster on the disk."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import threading

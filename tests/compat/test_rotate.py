@@ -1,7 +1,5 @@
 """A plain backup of a real etcd: age or gpg, zstd and etcdutl bring it back, without backstay."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Flags, variables and the configuration file mean to `backstay serve` what they mean to real etcd 3.7."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

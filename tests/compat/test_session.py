@@ -1,7 +1,5 @@
 """Locks and elections by our client and by etcdctl exclude each other, because both follow one recipe."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

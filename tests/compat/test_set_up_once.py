@@ -3,8 +3,6 @@
 This test lives through 40 days with every trouble, and each backup gets a real drill. `tests/endurance` has 400 days.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

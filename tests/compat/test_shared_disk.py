@@ -1,7 +1,5 @@
 """Commands beside a real etcd on one small disk (docs/reference/host.md)."""
 
-from __future__ import annotations
-
 import contextlib
 import gzip
 import os

@@ -1,7 +1,5 @@
 """A running etcd as a source, reached as an administrator does: through discovery, flags, and the commands."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading

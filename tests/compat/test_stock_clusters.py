@@ -1,7 +1,5 @@
 """backstay is quiet on a cluster as its installer leaves it, through ordinary upkeep, and reports a member that dies."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from pathlib import Path

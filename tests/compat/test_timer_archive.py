@@ -1,7 +1,5 @@
 """With README's set-up, each run of the timer stores the changes since the last one. etcd is real, and the keys are moved away."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

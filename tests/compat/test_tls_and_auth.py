@@ -1,7 +1,5 @@
 """Every way to be refused by a real etcd: certificates, schemes, passwords, roles. One error, one next step, one status."""
 
-from __future__ import annotations
-
 import datetime
 import hashlib
 from collections.abc import Callable, Iterator

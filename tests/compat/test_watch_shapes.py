@@ -1,7 +1,5 @@
 """The shape of watch responses, which random histories cannot compare: fragments, batches of history, notes of progress."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from queue import SimpleQueue

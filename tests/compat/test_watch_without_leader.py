@@ -1,7 +1,5 @@
 """`ctl watch` ends as etcdctl does if the member has no leader: a silent watch would look like a cluster without changes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What the timer, its alerts and `status` say in accidents and in ordinary life, on real etcd. The referee judges it."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

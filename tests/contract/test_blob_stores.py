@@ -1,7 +1,5 @@
 """A directory, memory and the wrappers keep the contract of a blob store. `tests/storage` has the drivers that need a server."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from itertools import count

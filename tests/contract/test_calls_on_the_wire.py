@@ -1,7 +1,5 @@
 """While the store's thread waits, the wire's thread answers a few short calls itself. One thread at a time uses the store."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

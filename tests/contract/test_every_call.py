@@ -1,7 +1,5 @@
 """Every method of every service is answered by the handler: an empty request, a broken one, and random bytes never raise."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

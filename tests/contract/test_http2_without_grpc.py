@@ -1,7 +1,5 @@
 """HTTP/2 clients that do not speak gRPC, such as health checks of proxies: the native wire answers them as etcd does."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Iterator

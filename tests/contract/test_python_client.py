@@ -1,7 +1,5 @@
 """What the Python client promises besides its page: watches outlive their server, locks exclude, errors name the argument."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a program learns of its locks, leases, elections and watches; also in a forked child, and under a signal."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import signal

@@ -4,8 +4,6 @@ The same suite runs over snapshot files and killed directories of five releases,
 repository, and over the newest etcd here that serves one of the snapshots.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import subprocess

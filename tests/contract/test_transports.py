@@ -1,7 +1,5 @@
 """What every transport must do for handler and clients, over real sockets: grpcio and the native wire."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -3,8 +3,6 @@
 For the tests that change every byte. The map is made by a reading of its own, simpler and stricter than the product's.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A damaged file is listed as far as it can be, or refused with its damage named: never a crash, never an endless walk."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -4,8 +4,6 @@ hours.
 The values that once broke something are here by seed.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

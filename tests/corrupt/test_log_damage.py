@@ -1,7 +1,5 @@
 """A small log, changed in every bit and cut at every length, and bytes that were never a log."""
 
-from __future__ import annotations
-
 import tracemalloc
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """One pass over the records proves every level: it finds the mistakes of a writer that the restored file does not show."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Callable, Hashable, Iterator

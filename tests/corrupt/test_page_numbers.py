@@ -1,7 +1,5 @@
 """A number of a page can be anything in a damaged file. Every reader names the damage, and none computes with such a number."""
 
-from __future__ import annotations
-
 import contextlib
 from pathlib import Path
 

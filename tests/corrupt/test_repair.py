@@ -1,7 +1,5 @@
 """Damages each kind of file of a repository, and repairs it with the commands that a user would type."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

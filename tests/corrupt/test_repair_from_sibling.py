@@ -1,7 +1,5 @@
 """`repair` takes lost backups from the other repository of backstay.toml, and they stay protected."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

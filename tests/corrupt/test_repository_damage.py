@@ -1,7 +1,5 @@
 """Every byte of a small repository flipped, every object cut, removed, exchanged: found at `authentic`, never wrong data."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator

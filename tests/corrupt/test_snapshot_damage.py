@@ -1,7 +1,5 @@
 """A small snapshot, changed in every byte and cut at every page: all of it reported, or the reason why not."""
 
-from __future__ import annotations
-
 import dataclasses
 import hashlib
 from pathlib import Path

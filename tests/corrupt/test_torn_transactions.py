@@ -1,7 +1,5 @@
 """Salvage of transactions that span pages: each leaf of a generated store is torn in turn."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from pathlib import Path

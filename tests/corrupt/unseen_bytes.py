@@ -6,8 +6,6 @@ small snapshot (`small_snapshot`), one changed bit in each byte.
     python -m tests.corrupt.unseen_bytes      measures again and writes the page
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections import Counter
 from collections.abc import Sequence

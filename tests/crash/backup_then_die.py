@@ -6,8 +6,6 @@ PLACE/start is a repository with one point. Children are forked, which nothing h
 program, and no thread runs in the parent.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

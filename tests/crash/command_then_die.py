@@ -3,8 +3,6 @@
 The process for the copy `killed-N` kills itself before its N-th call that changes a file. The last one is not killed.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import shutil

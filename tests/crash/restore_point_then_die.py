@@ -5,8 +5,6 @@
 Children are forked, which nothing here forbids: gRPC is not loaded in this program, and no thread runs.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import sys

@@ -6,8 +6,6 @@ Every child restores into `PLACE/STEP-before` or `PLACE/STEP-after` and dies the
 forbids: gRPC is not loaded in this program, and no thread runs.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

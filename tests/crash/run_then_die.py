@@ -4,8 +4,6 @@ Each line of the input has the number of the step, the time, and the directories
 name, or removes it. Each line of the output has the exit status. Children are forked before gRPC or a thread has started.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -1,7 +1,5 @@
 """A cluster whose members all die at once: with its whole log, the best directory has every write that was acknowledged."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

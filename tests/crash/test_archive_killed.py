@@ -1,7 +1,5 @@
 """`backstay archive` is killed again and again under load: the repository loses nothing, and the next process goes on."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

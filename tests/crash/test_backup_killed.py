@@ -1,7 +1,5 @@
 """Killed at any call of the store, or at any durable step of a directory, a backup is listed whole or not at all."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`kill -9` before each durable step of the backup after a loss, and of the one after the return of the data, loses no hold."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -1,7 +1,5 @@
 """The process that builds a checkpoint does not outlive the store: the next one on the directory would meet it there."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

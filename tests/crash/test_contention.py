@@ -1,7 +1,5 @@
 """One target, one writer: of every command that writes, a pair at once and a killed run; `make soak` has two hundred of each."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`kill -9` at each step of the switch to format 2."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Killed with -9 at any moment of a key change, an encrypted store has every value, and finishes the change at its next start."""
 
-from __future__ import annotations
-
 import os
 import random
 import time

@@ -1,7 +1,5 @@
 """`kill -9` at each step of `recipient replace`, in a set-up with two copies."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

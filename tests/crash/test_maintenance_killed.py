@@ -1,7 +1,5 @@
 """Maintenance killed at any call of the store, interleaved with backups at any, on stale listings: no point is ever lost."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from datetime import timedelta

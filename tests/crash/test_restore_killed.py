@@ -1,7 +1,5 @@
 """Killed at any durable step, a restore leaves no directory under its final name that is not whole."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Killed at any durable step, a restore of a point leaves nothing under its final name that is not whole, and no value
 under any name but the one that is being written."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Killed at any durable step, a save leaves no file under its final name that does not verify."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

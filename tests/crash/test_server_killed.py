@@ -1,7 +1,5 @@
 """Killed with -9 at any moment, checkpoints included, a server has what it acknowledged; a real etcd finds the same."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

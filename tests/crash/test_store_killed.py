@@ -1,7 +1,5 @@
 """Killed with -9 while it writes, a store has every write that it acknowledged, and goes on."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -5,8 +5,6 @@
 It prints the number of each write once it was acknowledged, goes on after what it finds, and checkpoints now and then.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from pathlib import Path

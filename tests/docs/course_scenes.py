@@ -1,7 +1,5 @@
 """The hosts of the pages that look at Kubernetes objects: the cluster of the course, in two snapshots, and served."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -8,8 +8,6 @@ scene, the page shows a terminal of 80 columns; `, on a wide terminal` wraps no 
 Any other page shows a pipe, and its session runs a second time on a terminal. So give a slow scene one of these two.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping

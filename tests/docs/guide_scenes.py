@@ -1,7 +1,5 @@
 """The hosts on which the guide's sessions run: a scratch kubeadm layout with one thing wrong, the thing that a page is about."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The host on which the sessions about keys run: a kubeadm control plane's files, a repository with one point, and its keys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The hosts of the pages about clusters of several members: cp1, cp2 and cp3, each below a directory of its own."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from itertools import count

@@ -1,7 +1,5 @@
 """Pages that name the test which holds what they say: a test that is named is there."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

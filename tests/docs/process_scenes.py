@@ -1,7 +1,5 @@
 """The hosts of the pages about an etcd that was suspended, killed or not started yet. Each asks only addresses of its own."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The host of the README: a control plane whose etcd runs, with a shop in it and an empty place for backups."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The screens of `recover` that need a kubelet or three hosts. The plans and the report are made up; their texts are real."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.cli.commands.recover import host_reports, reports

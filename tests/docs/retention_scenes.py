@@ -1,7 +1,5 @@
 """The repository of the page about retention: two points a day for five days, and the host that made them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The hosts of the pages about repositories: backups of a small shop's cluster, and a folder of what a script saved before."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import os

@@ -1,7 +1,5 @@
 """The page of the adversaries is held by tests: each that it names is there, and every adversary has some."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The page of the Python client: every block runs, in order, on a real etcd and on `backstay serve`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`make test-cluster` types commands as the guides print them. This finds a changed guide without booting a guest."""
 
-from __future__ import annotations
-
 import ast
 import runpy
 from pathlib import Path

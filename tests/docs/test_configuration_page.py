@@ -1,7 +1,5 @@
 """The page about backstay.toml keeps its word: its example is right, and explains itself as the page says."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

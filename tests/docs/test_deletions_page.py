@@ -1,7 +1,5 @@
 """Each row of the page of deletions names a test that is there."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

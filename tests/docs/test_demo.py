@@ -1,7 +1,5 @@
 """`backstay demo` tells its story, leads a browser to the deleted namespace, and leaves nothing behind."""
 
-from __future__ import annotations
-
 import html
 import json
 import os

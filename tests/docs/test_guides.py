@@ -1,7 +1,5 @@
 """The guide keeps its word: every cause has a page, every command parses, and every session prints what its page shows."""
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """Every command says what it does and shows an example that parses, and has a man page."""
 
-from __future__ import annotations
-
 import inspect
 import math
 import re

@@ -1,7 +1,5 @@
 """The README's lines for a lasting installation work, and an extension that cannot be compiled never keeps anybody from one."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

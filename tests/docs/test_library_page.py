@@ -1,7 +1,5 @@
 """The examples of docs/guide/library.md run as they stand, over a small store made for them."""
 
-from __future__ import annotations
-
 import base64
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The page of limits says what the code does, and each limit is tried by a test."""
 
-from __future__ import annotations
-
 import importlib
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The manual stays whole: no broken link, and no page that the index forgets."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The page of the metrics and the rules for Prometheus name exactly what the code has."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

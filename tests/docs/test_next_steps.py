@@ -1,7 +1,5 @@
 """What backstay tells people to type next can be typed: every command in the catalogue, and in a message of the code, parses."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

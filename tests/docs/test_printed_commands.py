@@ -1,7 +1,5 @@
 """People paste a printed command into root's shell, so it must be harmless even if backstay's diagnosis is wrong."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

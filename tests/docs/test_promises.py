@@ -1,7 +1,5 @@
 """The page of promises is true: every test that it names is there, and every promise stands on it once."""
 
-from __future__ import annotations
-
 import ast
 import re
 from pathlib import Path

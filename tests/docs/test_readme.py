@@ -1,7 +1,5 @@
 """The README shows the same steps as `backstay` and `backstay --help`, and they work as typed."""
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -1,7 +1,5 @@
 """The reference says what the code says: every command, option, error and finding stands in it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tools import generate_reference

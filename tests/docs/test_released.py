@@ -3,8 +3,6 @@
 `tests/data/released.toml` is the list; `tools/surface` says what its lines mean.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The page about the repository's format says what the code says: its vectors are the tests', its tests are there."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -7,8 +7,6 @@ Each file in `screens/` has commands, and what they print. After a change, write
 The clock is fixed. Random ids, ports and the digits of sizes are replaced by text of the same width.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The journey of docs/guide/serve.md works for a user who has only backstay."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The page about an etcd inside a test keeps its word: its code is run as it stands there."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

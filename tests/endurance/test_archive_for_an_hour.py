@@ -3,8 +3,6 @@
 The follower works ten times as often as usual, so the hour takes six minutes.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

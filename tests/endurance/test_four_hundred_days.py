@@ -1,7 +1,5 @@
 """Set up with README's two commands, a host saves, drills, deletes and alerts for more than a year, also after an upgrade."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

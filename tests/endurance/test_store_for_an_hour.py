@@ -1,7 +1,5 @@
 """`backstay serve` under an hour of steady load: watches and leases come and go, history is compacted, and memory stays flat."""
 
-from __future__ import annotations
-
 import os
 import random
 import sys

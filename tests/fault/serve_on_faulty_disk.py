@@ -6,8 +6,6 @@ STEP is a step of the store's disk (`sync_data`, `write_at`). The one with that 
 one; a write leaves half of its sectors behind. Counting begins when the server has said that it is ready.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import sys

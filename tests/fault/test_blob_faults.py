@@ -1,7 +1,5 @@
 """Blob stores when something breaks: a full disk, a failing step, a dead writer, a network that comes and goes."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

@@ -5,8 +5,6 @@ too), and what other users of the machine see of the process; over a good run, o
 What a restore was asked for is the one place where the source's secrets belong.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """A source that changes while it is read: nobody gets a mixture of old and new bytes, and no process is ended by a signal."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import random

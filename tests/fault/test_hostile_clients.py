@@ -1,7 +1,5 @@
 """Clients that mean no good, or are broken: the server answers everybody else as before."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

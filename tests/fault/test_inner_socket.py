@@ -1,7 +1,5 @@
 """The inner socket to grpcio: only the server itself can use it, it leaves no file, and its end is noticed."""
 
-from __future__ import annotations
-
 import tempfile
 from pathlib import Path
 

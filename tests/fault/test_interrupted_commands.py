@@ -3,8 +3,6 @@
 Each command runs as a process of its own group, as in a terminal, and is interrupted at random moments of its work.
 """
 
-from __future__ import annotations
-
 import gzip
 import os
 import random

@@ -1,7 +1,5 @@
 """Every trouble by every output: `status` in its forms, `doctor`, the console, `report`, the shipped rules, and the alerts."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Every kind of secret gets a recognisable value, which no command may print, log, or store where other users can read it."""
 
-from __future__ import annotations
-
 import base64
 import http.server
 import json

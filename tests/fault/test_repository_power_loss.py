@@ -3,8 +3,6 @@
 What was not synced is there, gone, or torn by sectors in any mixture (`tests/support/faults/power_loss.py`).
 """
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

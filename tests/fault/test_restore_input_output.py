@@ -1,7 +1,5 @@
 """Whichever durable step of a restore fails, there is one clear error and nothing is left behind."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Callable
 from pathlib import Path

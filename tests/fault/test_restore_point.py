@@ -1,7 +1,5 @@
 """Whatever fails while a point is restored, nothing is left, and nothing that was there is touched."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Streams that break, lie, end early, or hold a database that must not be kept: an error, and nothing left behind."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from dataclasses import replace

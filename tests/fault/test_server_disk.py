@@ -1,7 +1,5 @@
 """A disk that fails under a server: it acknowledges nothing more, ends, and has everything that it acknowledged."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -1,7 +1,5 @@
 """What the base file holds is no longer held in memory."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

@@ -2,8 +2,6 @@
 that a client was told is lost. `test_store_power_loss` does the same below the network, with more images.
 """
 
-from __future__ import annotations
-
 import random
 import shutil
 import threading

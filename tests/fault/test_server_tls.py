@@ -1,7 +1,5 @@
 """TLS of the store's server: who comes in, over which protocol, and what happens when the files change."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 import os

@@ -1,7 +1,5 @@
 """A client that is still receiving long answers: its other calls are answered, or wait, but are not refused."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

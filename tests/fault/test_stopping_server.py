@@ -1,7 +1,5 @@
 """What a client over HTTP sees of a server that is told to stop in the middle of its call."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.support.server.store_servers import on_a_loop, serving

@@ -4,8 +4,6 @@ versitygw (S3), Azurite and OpenSSH's sshd. The story of each: founded, ten back
 a copy, a restore. Then one fault after the other, with the exit status that is promised for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass

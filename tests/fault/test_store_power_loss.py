@@ -1,7 +1,5 @@
 """The power is cut behind every durable step of a store's life: it opens again, with everything it had acknowledged."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import shutil

@@ -3,8 +3,6 @@
 Every handover compares HashKV: what the directory promises when nobody runs is what the next server answers.
 """
 
-from __future__ import annotations
-
 import json
 import random
 import shutil

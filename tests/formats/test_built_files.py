@@ -4,8 +4,6 @@
 every key and value of every bucket; a server that starts on the file answers HashKV for the records.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """A real etcd takes over from a killed encrypted store, and the store takes the directory back."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Golden format 1 repositories accept format 2 documents, both before and after they are upgraded."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

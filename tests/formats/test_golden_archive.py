@@ -1,7 +1,5 @@
 """What a release has stored comes back whole, through the commands alone: an archive, its host, and an encrypted store."""
 
-from __future__ import annotations
-
 import json
 import os
 import tarfile

@@ -1,7 +1,5 @@
 """What hosts of version 0.8.0 have stored still opens: extra backups, deleted namespaces, and a manual start."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

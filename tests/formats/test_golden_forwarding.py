@@ -1,7 +1,5 @@
 """The forwarding note that the first release with such notes wrote."""
 
-from __future__ import annotations
-
 import tarfile
 from datetime import UTC, datetime
 from pathlib import Path

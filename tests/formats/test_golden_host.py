@@ -1,7 +1,5 @@
 """A host of the first release goes on: its repository, what it remembers, its copy and its holds, through the commands alone."""
 
-from __future__ import annotations
-
 import json
 import tarfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """In the repositories of every release, reading some ranges of keys gives what a pass over everything gives."""
 
-from __future__ import annotations
-
 import random
 import tarfile
 from pathlib import Path

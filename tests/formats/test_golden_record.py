@@ -1,7 +1,5 @@
 """The golden audit record still opens."""
 
-from __future__ import annotations
-
 import tarfile
 from pathlib import Path
 

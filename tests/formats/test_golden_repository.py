@@ -1,7 +1,5 @@
 """Repositories of every released format are listed, verified, restored and gone on from; so is what their writer remembered."""
 
-from __future__ import annotations
-
 import json
 import tarfile
 from pathlib import Path

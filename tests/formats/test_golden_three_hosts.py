@@ -1,7 +1,5 @@
 """What three hosts of the versions 0.4.0 to 0.10.0 have stored still opens: fingerprints, turns, journals and records."""
 
-from __future__ import annotations
-
 import json
 import tarfile
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """What the timers of 0.9.0 and 0.10.0 have stored still opens: their batches, their reports, and the remembered rules."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """What a host of version 0.7.0 has stored still opens: assessments, a deletion, and a sample of etcd."""
 
-from __future__ import annotations
-
 import json
 import tarfile
 from pathlib import Path

@@ -4,8 +4,6 @@ The golden directories have no alarms and no membership changes in their logs; h
 release, allowed and refused ones, and the database that the server leaves is the oracle.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Our .snap file on real servers: a log that does not begin with its first entry, where etcd up to 3.6 needs the file."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

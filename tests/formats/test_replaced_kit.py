@@ -1,7 +1,5 @@
 """The kit of every release's repository can be replaced."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tarfile

@@ -1,7 +1,5 @@
 """Backups of running etcds of every release: each point is the member's own snapshot again, and real etcd starts on it."""
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

@@ -5,8 +5,6 @@ Not the full product of snapshots, servers and options (tests/soak has that) but
 server, every release's snapshot as a source, with and without bump, one member and three.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

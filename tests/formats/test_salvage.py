@@ -1,7 +1,5 @@
 """Salvage: whatever stands on a readable page or in the log of a real etcd comes back, and what does not is named."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable

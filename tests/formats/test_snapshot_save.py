@@ -1,7 +1,5 @@
 """Snapshots saved from every release: etcd's own tools read the same numbers from them and restore them."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import subprocess

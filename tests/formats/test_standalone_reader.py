@@ -1,7 +1,5 @@
 """The stand-alone reader gives the bytes that backstay gives, from repositories of every kind, and refuses damage."""
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """Our numbers beside those of the real etcdutl of every release, on the golden snapshots of every release."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Both ways with real etcd: it starts on what the durable store writes, and the store goes on where it was killed."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

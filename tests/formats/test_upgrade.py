@@ -1,7 +1,5 @@
 """docs/guide/upgrade.md: hosts are upgraded from the previous release one at a time."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The accidents of a game day. Each one changes the real files, and the model of the disks."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import struct

@@ -4,8 +4,6 @@ Beyond that, the administrator knows README's `recover`, where the key is, which
 and whether users miss data.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping, Sequence

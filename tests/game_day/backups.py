@@ -1,7 +1,5 @@
 """README's set-up on every host of a case, its scheduled runs, and the states that its repositories hold."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import time

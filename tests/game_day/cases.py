@@ -1,7 +1,5 @@
 """What a game day draws: an installation, a set-up, and accidents. The number of a case is its seed."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The real etcd cluster of a case: its hosts, its clients, and what each disk holds according to the ledger."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """The program that the game day judges: this checkout, or the one whose `src` is in GAME_DAY_SOURCE."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 Each etcd listens for its peers on a hidden port, and a proxy has the port that it advertises. The client ports stay open.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 

@@ -5,8 +5,6 @@
 It may run with the source of an earlier release, so it imports nothing from `tests`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import gc

@@ -1,7 +1,5 @@
 """The course of one case: two ordinary days, the accidents with the visits of the administrator, and 40 more days."""
 
-from __future__ import annotations
-
 import contextlib
 from datetime import timedelta
 from pathlib import Path

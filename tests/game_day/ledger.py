@@ -1,7 +1,5 @@
 """The ledger of acknowledged writes. No value is written twice, so the content of a store shows which writes it has."""
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Mapping

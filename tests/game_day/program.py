@@ -1,7 +1,5 @@
 """The backstay program under test. Each command is a process of its own, forked by `fork_server.py`."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

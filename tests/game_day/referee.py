@@ -12,8 +12,6 @@ quiet   without an accident there is no alert, no advice and no hold; an ordinar
         deletion is not undone unless a person chooses that
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from pathlib import Path

@@ -3,8 +3,6 @@
 The clock begins in the past. Before each command, files that have changed get its time.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shlex

@@ -3,8 +3,6 @@
 The session takes over the input and the output of this process.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """The hosts of a game day, as the referee of `tests.support.referee` asks them."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from datetime import datetime

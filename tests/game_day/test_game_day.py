@@ -6,8 +6,6 @@
 `cases.py` draws a case, `game.py` plays it, and `referee.py` has the checks. They know backstay only by its command line.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

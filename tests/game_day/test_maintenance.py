@@ -1,7 +1,5 @@
 """Routine maintenance of etcd is no break: the backups after it bring no hold and no alert."""
 
-from __future__ import annotations
-
 import contextlib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The API server that most tests of this folder use: the newest one that is installed."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.harness import peers

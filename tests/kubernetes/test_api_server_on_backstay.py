@@ -3,8 +3,6 @@
 `make test-kubernetes` runs this; `make peers-kubernetes` installs the programs. With `-s` it prints the figures of both.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

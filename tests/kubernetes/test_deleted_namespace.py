@@ -3,8 +3,6 @@
 `make test-kubernetes` runs this. With `-s` it prints what was exported, what the controllers made again, and the seconds.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 `make test-kubernetes` runs this.
 """
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """After an installer has overwritten the encryption key, `doctor`'s command makes older and newer Secrets readable."""
 
-from __future__ import annotations
-
 import base64
 import json
 import shlex

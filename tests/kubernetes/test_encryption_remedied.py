@@ -3,8 +3,6 @@
 `make test-kubernetes` runs this. The commands of the steps are run as they are printed.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Real kubectl and helm print the same from `kube shell` as from a real API server on the same data."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

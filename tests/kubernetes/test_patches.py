@@ -1,7 +1,5 @@
 """--patch gives what kubectl's kustomize gives, and a real API server refuses a wrong patch before anything is written."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

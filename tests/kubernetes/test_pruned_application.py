@@ -1,7 +1,5 @@
 """An application changes twice and is pruned on a real API server, and nobody types anything until etcd has forgotten that."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Sequence
 from pathlib import Path

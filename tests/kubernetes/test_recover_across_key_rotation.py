@@ -1,7 +1,5 @@
 """After `recover --at` across a change of keys, a real API server reads every Secret. So it does after the rollback."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 `make test-kubernetes` runs this; `make peers-kubernetes` builds the API server. With `-s` it prints the measured seconds.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

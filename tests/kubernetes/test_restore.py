@@ -3,8 +3,6 @@
 `make test-kubernetes` runs this on each release. All tests share one cluster, and each has a namespace of its own.
 """
 
-from __future__ import annotations
-
 import json
 import ssl
 import subprocess

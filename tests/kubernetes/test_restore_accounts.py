@@ -7,8 +7,6 @@ After each command, the oracle compares the whole cluster with its state before.
 data of disks from the storage.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import random

@@ -1,7 +1,5 @@
 """--overwrite, --prune and the way back, on a real API server: its garbage collector and its volume binder act on every write."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

@@ -7,8 +7,6 @@ A second kind of case edits and adds objects, or upgrades a Helm release, and le
 third kind, people work between the backup and a deletion, and etcd sometimes compacts its history.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import random

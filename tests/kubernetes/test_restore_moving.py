@@ -1,7 +1,5 @@
 """`kube restore` finishes in a cluster whose controllers put empty replacements and hanging deletions in its way."""
 
-from __future__ import annotations
-
 import copy
 import itertools
 import re

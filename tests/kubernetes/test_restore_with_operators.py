@@ -4,8 +4,6 @@ A generated case draws an accident, a selection, an exclusion and a patch. After
 not 0 and each difference is named. The dry run must have announced every change.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 import random

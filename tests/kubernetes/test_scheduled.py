@@ -3,8 +3,6 @@
 `make test-kubernetes` runs this. Nodes are objects; nothing runs on them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 `make test-kubernetes` runs this. With `-s` it prints the measured seconds; on two quiet cores they should stay below 30 and 60.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from pathlib import Path

@@ -3,8 +3,6 @@
 Controllers are the real ones; scheduler and kubelet are stood in for by the two writes that they make: a binding and a status.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

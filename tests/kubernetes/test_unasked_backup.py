@@ -1,7 +1,5 @@
 """A namespace is deleted on a real API server, and nobody types anything until that server has compacted etcd's history."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Short lives of an installation (`tests/support/life`). `make soak` has the long ones."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

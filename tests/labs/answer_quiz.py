@@ -4,8 +4,6 @@ The right answer must be in what the question's own command prints; and what els
 release (`claims`). Started by `test_quiz`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import socket

@@ -4,8 +4,6 @@
 ports on which the test itself listens.
 """
 
-from __future__ import annotations
-
 OF_X = "head -c {0} /dev/zero | tr '\\0' x | etcdctl put /quiz/big"
 LARGE = f"{OF_X.format(1_400_000)}; {OF_X.format(1_700_000)}"
 MANY = """\

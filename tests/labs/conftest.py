@@ -1,7 +1,5 @@
 """What the tests of the labs share: somebody who is not root, for labs refuse him."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

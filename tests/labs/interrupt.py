@@ -4,8 +4,6 @@ It has a network and a disk of its own, as a kernel has them that lets nobody ma
 where this process sees them, and the disk can be full without a neighbour.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import os

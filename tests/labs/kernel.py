@@ -1,7 +1,5 @@
 """A network of a test's own, with nobody else in it; and kernels that let an ordinary user have no other one inside."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.lab.isolation import linux_namespaces

@@ -6,8 +6,6 @@ lab is started as on a kernel that gives it no network of its own, so that its t
 `test_reach`.
 """
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import json

@@ -4,8 +4,6 @@
 Started by `test_other_ways`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import sys

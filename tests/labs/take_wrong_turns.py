@@ -3,8 +3,6 @@
 Started by `test_wrong_turns`; a turn begins with the lab as it was, or goes on from the one before it.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

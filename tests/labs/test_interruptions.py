@@ -1,7 +1,5 @@
 """Whatever interrupts a lab, nothing of it runs or listens afterwards, and nothing of the learner's is lost."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The judge looks at facts, never at typed commands: whoever solves a lab in a way of his own has solved it."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

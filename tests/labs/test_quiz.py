@@ -1,7 +1,5 @@
 """The quiz knows the right answers: on the embedded store, and on every release of etcd where a server can tell."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Whatever is typed in a lab, nobody outside is asked: neither a cluster of the learner nor the etcd of this machine."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Each lab is solved by its reference solution, and by nothing less. `make labs` proves all of them with both engines."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Whoever takes a known wrong turn reads the sentence that belongs to it, and the lab is not solved."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

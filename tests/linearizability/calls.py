@@ -4,8 +4,6 @@ Times are seconds of one monotonic clock. Every request that writes is sent once
 (the clients see to it), so that it can be found in the log.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from backstay.formats import requests

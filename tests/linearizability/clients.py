@@ -5,8 +5,6 @@
 Nothing sleeps: who has lost its connection waits until the server was started again.
 """
 
-from __future__ import annotations
-
 import queue
 import random
 import threading

@@ -8,8 +8,6 @@ value, or when it has been at this value with these calls done before. Nothing h
     step    ("is", value) an answer said so    ("is not", value)    ("becomes", value)
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 

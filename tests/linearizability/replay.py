@@ -3,8 +3,6 @@
 Flat transactions, leases, no compaction: what the clients of these histories ask for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What the clients of a history ask for: puts, deletes, reads, conditional writes, on few keys that all of them share."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 

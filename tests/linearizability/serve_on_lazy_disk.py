@@ -9,8 +9,6 @@ Every range, deletion and batch of events with several keys counts as large here
 of other clients.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """The checker finds every bug that is planted in a store, and none in a store that has none."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import replace

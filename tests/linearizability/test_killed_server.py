@@ -1,7 +1,5 @@
 """Killed with -9 under eight clients, a server loses nothing that it acknowledged, and its watchers miss nothing."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -7,8 +7,6 @@
 The log gives the order, so this needs no search and covers transactions over many keys; `register` searches without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Judging what a watcher was given: etcd's guarantees (ordered, unique, reliable, atomic, resumable, bookmarkable)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple

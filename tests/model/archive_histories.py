@@ -7,8 +7,6 @@ etcd and the follower are models, so that a life is the same in every run and ne
 maintenance, the list and the restores are the real ones.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator

@@ -14,8 +14,6 @@ A state needs no clock. The rule compares times only with the moment at which a 
 keep which lines it can still use. With `wrong_clocks` any clock may be behind the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from functools import cache, lru_cache

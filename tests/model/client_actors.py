@@ -5,8 +5,6 @@
 Each actor appends what it has seen to JOURNAL, one JSON object a line. All processes of a machine share the monotonic clock.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -4,8 +4,6 @@ All histories of a run share one store on each side, so that revisions, compacti
 every option now and then and is named by its seed.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 

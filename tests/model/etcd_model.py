@@ -4,8 +4,6 @@ One list of records, searched from end to end; nothing here is fast, and nothing
 the two can only agree by both being right.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

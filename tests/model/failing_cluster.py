@@ -1,7 +1,5 @@
 """Three real members with passwords and short logins, each of which can be killed, frozen, or cut off from its peers."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

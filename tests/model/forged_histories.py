@@ -7,8 +7,6 @@ maintainer's, or a revoked one, and forges every kind of commit. What is true is
 every sweep it is asked what policy and holds still need of that, and behind it all of it must be there.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ Equal hashes at the start prove little: etcd builds its index by counting record
 the etcd that takes over writes to every key, and is compared with an etcd that has held the data all along.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

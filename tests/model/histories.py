@@ -1,7 +1,5 @@
 """Random histories on a real etcd, and the comparison of everything it then has with the model and with backstay."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from backstay.etcd import Client, Compare, ConnectionOptions, Operation

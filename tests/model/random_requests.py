@@ -1,7 +1,5 @@
 """Random requests of every kind and with every option, on few keys and few leases, so that they meet."""
 
-from __future__ import annotations
-
 import random
 
 from backstay.formats import requests

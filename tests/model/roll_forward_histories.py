@@ -3,8 +3,6 @@
 Each function is one history, or one pair of histories, and checks several cases: a backup with a wreck. It returns how they ended.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import random

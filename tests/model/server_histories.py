@@ -7,8 +7,6 @@ Requests whose order no answer tells are sent alone.
 All histories of a run share one store on each side; a part of them has access control on, with users, roles and tokens.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack

@@ -3,8 +3,6 @@
 A generator looks at the store it writes for (`RandomHistory.next`), because a step that etcd refuses teaches nothing.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Whatever `list` shows, `restore` returns: random lives of an archive among backups, keys, copies, maintenance and clocks."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

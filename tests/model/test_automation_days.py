@@ -3,8 +3,6 @@
 The whole ninety days of every tier are in tests/soak; here is a sample of them that shows every kind of outage.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

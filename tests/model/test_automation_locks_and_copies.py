@@ -1,7 +1,5 @@
 """Runs whose copies are locked, and whose near copy lets go what the far one holds: real repositories, a virtual clock."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path

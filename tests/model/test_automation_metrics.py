@@ -3,8 +3,6 @@
 That the latter holds after every single run is checked by tests/support/backups/days.py in every test that lives through days.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -4,8 +4,6 @@ What tests/support/backups/days.py simulates is real here: a cluster that change
 verification, retention, and a maintainer every day with the identity. Simulated are time, the wire, and the storages' troubles.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

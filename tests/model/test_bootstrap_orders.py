@@ -3,8 +3,6 @@
 The search asks the same functions as `backstay recover`. See decision 0071.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Programs with the Python client, and backstay's own jobs, go on while a majority of the members serves."""
 
-from __future__ import annotations
-
 import json
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """Random requests, one after the other, to the engine and to a real etcd: the same answers, refusals and HashKV."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.engine_histories import NO_WAIT_FOR_THE_DISK, compare_histories

@@ -6,8 +6,6 @@ Hosts are also reverted with their state, reinstalled, renamed or lost; runs are
 spare machine rehearses a recovery; the cluster gets a new name.
 """
 
-from __future__ import annotations
-
 import copy
 import random
 from array import array

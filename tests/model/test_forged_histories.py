@@ -1,7 +1,5 @@
 """Whatever somebody signs who has stolen a key: no point goes that policy or a hold needs, none vanishes silently."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Real etcd goes on from every file that backstay writes, as if it had held the data all along."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -3,8 +3,6 @@
 `make soak` runs four hundred of them a release (tests/soak/test_histories.py).
 """
 
-from __future__ import annotations
-
 from tests.model.histories import run_history
 from tests.support.etcd.etcd_process import StartEtcd
 from tests.support.harness.peers import Peer

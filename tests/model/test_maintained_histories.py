@@ -1,7 +1,5 @@
 """Random histories of backups, marks, fades, recalls, merges and sweeps: every point that stays gives back exactly what was."""
 
-from __future__ import annotations
-
 import random
 from datetime import timedelta
 from pathlib import Path

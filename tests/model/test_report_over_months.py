@@ -1,7 +1,5 @@
 """`backstay report` after months of backups, most of which retention has deleted."""
 
-from __future__ import annotations
-
 import json
 import os
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Random histories, backups at random moments: every point gives back exactly what the cluster held then."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Backups of real etcds, rolled forward with wrecked logs: the result is a state that etcd has had, or there is no result."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A hundred days of plain backups at one place, with all that goes wrong: the newest good one is never removed."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random

@@ -1,7 +1,5 @@
 """Random histories of concurrent clients, watchers and users over the wire: backstay answers what a real etcd answers."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.server_histories import OUR_ARGUMENTS, REAL_ARGUMENTS, compare_servers

@@ -1,7 +1,5 @@
 """Three hosts back up one cluster, and take turns: one backup for each slot, one drill a day, one alert for each trouble."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

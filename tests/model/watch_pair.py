@@ -1,7 +1,5 @@
 """A watcher at each of two servers, asked for the same and given the same: creation, every event, and the end."""
 
-from __future__ import annotations
-
 import queue
 import threading
 from typing import Any

@@ -6,8 +6,6 @@
 What two servers need not share is left out: ids of members and clusters, raft terms, sizes, times.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import grpc

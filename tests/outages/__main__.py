@@ -1,7 +1,5 @@
 """Plays cases outside pytest, and prints a line for each: `python -m tests.outages 1-20 57`. Needs root."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tempfile

@@ -5,8 +5,6 @@ administrator repairs just that fault by hand, or else pastes the command in the
 the administrator takes the first entry, which is another step.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from dataclasses import dataclass, field

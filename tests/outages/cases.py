@@ -1,7 +1,5 @@
 """Draws a case from its number. The draw knows nothing of what `doctor` gets right."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A cluster is installed once for each layout. Each case starts on a copy of its files, which include a backup.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import json

@@ -1,7 +1,5 @@
 """A program that a supervisor of a machine runs, and whose output it logs."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import threading

@@ -3,8 +3,6 @@
 A fault is injected in up to three phases: while the cluster is healthy, while its program is stopped, and after that has started.
 """
 
-from __future__ import annotations
-
 import contextlib
 import enum
 import os

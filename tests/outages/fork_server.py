@@ -4,8 +4,6 @@ The program on a machine is `CLIENT`. The forked process takes over its namespac
 JSON form of what it shows, because a screen lacks the code of its cause.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import json

@@ -1,7 +1,5 @@
 """A control-plane host, as kubeadm installs it or with systemd units. Both kinds have one interface, for the faults."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import subprocess

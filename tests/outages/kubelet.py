@@ -1,7 +1,5 @@
 """The kubelet of the labs, on a machine. A pod sees only its program and its volumes, and logs to /var/log/pods."""
 
-from __future__ import annotations
-
 import contextlib
 import shlex
 import subprocess

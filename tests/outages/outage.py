@@ -1,7 +1,5 @@
 """Breaks the cluster of a case, and tells whether it works again."""
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections.abc import Callable, Collection

@@ -1,7 +1,5 @@
 """Plays one case."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Judges `doctor`'s advice in one case. It knows the faults, and knows backstay only by its screens."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

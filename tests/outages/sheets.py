@@ -1,7 +1,5 @@
 """Breaks the cluster of a case, and reads only the first screens: does the fact sheet show each fault, without any rule?"""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The hosts of an outage, as the referee of `tests.support.referee` asks them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any

@@ -4,8 +4,6 @@ It has drop-ins, masks, `User=`, `Type=notify` with its timeout, `Restart=always
 unit at `daemon-reload`, and a file of variables at each start.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shlex

@@ -5,8 +5,6 @@
 `cases.py` draws a case from `faults.py`, `outage.py` breaks the cluster, `administrator.py` works, and `referee.py` has the checks.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """The Helm chart creates the same objects as `backstay deploy cronjob`, and refuses typing errors in its values."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import tomllib

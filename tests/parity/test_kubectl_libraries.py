@@ -1,7 +1,5 @@
 """YAML, JSONPath and label selectors answer as the Go libraries of kubectl do, for values and expressions made at random."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

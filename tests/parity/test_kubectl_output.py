@@ -3,8 +3,6 @@
 Three releases; the objects are the API server's own JSON, so nothing but printing is compared here.
 """
 
-from __future__ import annotations
-
 import difflib
 import json
 from datetime import datetime, timedelta

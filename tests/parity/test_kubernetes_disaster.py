@@ -1,7 +1,5 @@
 """A real disaster: `diff` and `lost` list exactly what was done to the cluster, from two files and from the history of one."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

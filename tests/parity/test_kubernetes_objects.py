@@ -4,8 +4,6 @@ Three releases, with and without encryption at rest, CBOR, a store that was upgr
 objects of every kind in every version that any release has had.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

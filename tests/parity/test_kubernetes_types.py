@@ -1,7 +1,5 @@
 """One object of every kind in every version that releases 1.32 to 1.37 have, from the test data of Kubernetes' own API module."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Every accident leads to the same findings and holds in a repository and among plain files."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import AbstractContextManager

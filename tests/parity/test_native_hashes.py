@@ -1,7 +1,5 @@
 """HashKV of a store at work: the extension and its twin in Python agree, whatever lies in the base and whatever in memory."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The extension reads the heads of records as its twin in Python does, of damaged files too."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Sequence
 

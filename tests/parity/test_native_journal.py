@@ -1,7 +1,5 @@
 """The extension writes the log byte for byte as its twin in Python does."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import threading

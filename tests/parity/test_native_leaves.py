@@ -1,7 +1,5 @@
 """The extension makes the leaves of a checkpoint as its twin in Python does, byte for byte, and finds the same records in them."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

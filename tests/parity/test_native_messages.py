@@ -1,7 +1,5 @@
 """The extension decodes typed objects as its twin in Python does, spoiled ones too; and the sieve of a search misses nothing."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from typing import Any

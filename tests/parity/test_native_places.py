@@ -1,7 +1,5 @@
 """The extension finds the newest record of every key as Python does, at any revision, and what differs between two stores."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

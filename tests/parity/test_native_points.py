@@ -1,7 +1,5 @@
 """The extension makes the same points of the same stores as its twins in Python, and gives the same files back."""
 
-from __future__ import annotations
-
 import random
 from contextlib import ExitStack
 from pathlib import Path

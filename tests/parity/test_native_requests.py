@@ -1,7 +1,5 @@
 """The extension reads and encodes single requests as its twins in Python do."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """The extension reads, hashes and writes databases as its twins in Python do: whole ones, damaged ones and random ones."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

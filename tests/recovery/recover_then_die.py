@@ -6,8 +6,6 @@ Lines are counted from 1, the plan; of 0 it lives, and its status is that of the
 planned. The process ends as `kill -9` ends one: nothing is cleaned up.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

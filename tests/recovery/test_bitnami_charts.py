@@ -3,8 +3,6 @@
 `tests/support/hosts/bitnami_chart.py` says which scripts run.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`recover` for a real etcd under a stand-in for docker. tests/cluster has the real docker."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

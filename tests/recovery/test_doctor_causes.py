@@ -3,8 +3,6 @@
 A repair of `doctor --fix` is also undone, and must give the same bytes back. Where a person has to act, the test does that.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """`doctor` finds a missing or overwritten encryption key, and restores it from a backup without losing the current key."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A firewall that blocks only incoming connections. The member behind it serves, through the connections that it has opened."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shutil

@@ -5,8 +5,6 @@
 * After `--undo`, every file is as before.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Three real members with wrong certificates: each finding names the host that must change, and NEXT repairs them all."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """etcd serves from its open files after somebody has removed them. doctor says so, and its advice keeps every write."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

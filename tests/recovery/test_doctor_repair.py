@@ -1,7 +1,5 @@
 """`doctor --fix` and `--undo`, interrupted after each line of their journal: the next `doctor` finishes or undoes the repair."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

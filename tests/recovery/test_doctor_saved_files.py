@@ -1,7 +1,5 @@
 """If a host loses control-plane files, `doctor` names the backup that contains them, and its command restores them."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

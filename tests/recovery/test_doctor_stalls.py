@@ -1,7 +1,5 @@
 """Three real members under load get a generated fault. doctor names the member and the cause, or says that it does not know."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

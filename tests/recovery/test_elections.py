@@ -1,7 +1,5 @@
 """Several administrators recover one cluster at once. Their network is cut, and their commands are killed at any step."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

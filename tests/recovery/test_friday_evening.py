@@ -4,8 +4,6 @@
 the old revisions is told so and lists again. With `-s` it prints the measured seconds.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

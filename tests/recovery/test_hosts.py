@@ -1,7 +1,5 @@
 """`doctor --hosts` and `recover --hosts` on three real members, while a client on each host notes every acknowledged write."""
 
-from __future__ import annotations
-
 import itertools
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """`recover` on controllers of k0s: on a stand-in, and on the real program if K0S_PROGRAM names one."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """A recovery to a time before the key for Secrets was rotated. `tests/kubernetes` does that under a real API server."""
 
-from __future__ import annotations
-
 import shutil
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """After a reboot of a dead control plane, the kubelet ignores removed and changed manifests. `recover` and `doctor` still work."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Which locks come back with a recovery, on real etcd."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import timedelta

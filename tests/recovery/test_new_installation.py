@@ -1,7 +1,5 @@
 """After `kubeadm reset` and `kubeadm init`, `recover` restores the saved control plane together with its data."""
 
-from __future__ import annotations
-
 import copy
 import json
 import os

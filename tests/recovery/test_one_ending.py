@@ -1,7 +1,5 @@
 """A recovery leaves the same record, however it is reached and however it ends."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

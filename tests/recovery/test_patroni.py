@@ -1,7 +1,5 @@
 """Real Patroni with real PostgreSQL: its leader lock is a key with a lease."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A member whose data has ended with its pod: real etcds under a simulated Kubernetes."""
 
-from __future__ import annotations
-
 import copy
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Killed after any line of its journal, a recovery is finished by --resume and taken back byte for byte by --rollback."""
 
-from __future__ import annotations
-
 import hashlib
 import random
 import shutil

@@ -1,7 +1,5 @@
 """A large backup is planned from its manifest, and restored while the person reads the plan."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Recovering where things are not as kubeadm leaves them: a systemd unit, a log elsewhere, a data directory that is a mount."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable

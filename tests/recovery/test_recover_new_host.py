@@ -1,7 +1,5 @@
 """The host is lost. One command on a machine with only a kubelet brings back certificates, manifests and data."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """A cluster with passwords loses its quorum and comes back. Every step runs twice, as after a kill before its line `done`."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

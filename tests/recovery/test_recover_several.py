@@ -1,7 +1,5 @@
 """Three control planes lose everything, and each comes back by one command, killed or not."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 import threading

@@ -1,7 +1,5 @@
 """A member joins although its copy takes far longer than the kubelet's probe or systemd's start timeout allow."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Friday evening on a scratch node: etcd is dead, everything is down, and one command brings it back."""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from pathlib import Path

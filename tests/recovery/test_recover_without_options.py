@@ -1,7 +1,5 @@
 """`backstay recover` without options, on a real etcd whose clients have noted every acknowledged write."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

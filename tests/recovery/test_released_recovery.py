@@ -3,8 +3,6 @@
 `tests/data/recover/6084967.jsonl` is the journal that the first release wrote, with words for what differs between hosts.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A repair by version 0.3.0 can be undone. In its golden journal, ROOT stands for the root of the host."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

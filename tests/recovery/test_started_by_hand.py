@@ -1,7 +1,5 @@
 """A store or an etcd that an ordinary user has started by hand comes back with the commands that backstay prints."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import signal

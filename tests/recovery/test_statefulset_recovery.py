@@ -1,7 +1,5 @@
 """`doctor` and `recover --statefulset` with real etcds under a simulated Kubernetes."""
 
-from __future__ import annotations
-
 import copy
 import os
 import re

@@ -1,7 +1,5 @@
 """A power cut can tear the first write of etcd's database. No backup exists then, so the advice must not only demand one."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import shutil

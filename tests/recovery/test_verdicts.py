@@ -3,8 +3,6 @@
 `MATRIX` says which test holds each cell. The ways in that only look share one broken cluster; then one of them repairs it.
 """
 
-from __future__ import annotations
-
 import ast
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """The files of the newest release that `make release` has built."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The proof for each file of a release after its installation: it saves a running etcd, verifies the snapshot, and restores it."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable

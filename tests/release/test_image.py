@@ -3,8 +3,6 @@
 This needs root, micromamba and Debian's packages.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

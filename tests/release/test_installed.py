@@ -4,8 +4,6 @@ Linux machines are bare Debians in a directory: 12 for the .deb, and 11, whose C
 .rpm and the archive. They have no running systemd and no container engine.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ The invocations are data (`etcdctl_script`); ids, times and sizes are taken out 
 etcdctl, and `make soak` the earlier ones.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The product's main promise on the newest real etcd: a backup, its drill, and a recovery that loses nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`doctor --hosts` and `recover --hosts` on three real members. `tests/recovery` has the other scenarios."""
 
-from __future__ import annotations
-
 from tests.support.hosts.laptop import Laptop
 from tests.support.hosts.three_hosts import Hosts
 from tests.support.hosts.writing_hosts import EVERYBODY, hosts, laptop, missing, writing

@@ -1,7 +1,5 @@
 """Ninety days of every tier with every kind of outage, many times over."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.policy.tiers import BUILT_IN

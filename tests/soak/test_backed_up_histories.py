@@ -1,7 +1,5 @@
 """Many lives of clusters on every release and on the embedded store, backed up and asked again; tests/compat holds one of each."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

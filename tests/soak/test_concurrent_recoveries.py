@@ -1,7 +1,5 @@
 """Two hundred pairs of recoveries of one host, and two hundred that are killed at any time."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Two hundred pairs of runs on one target, and two hundred killed ones, of every command that writes."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.faults.contended_commands import NAMES, contended

@@ -1,7 +1,5 @@
 """Ten thousand clients that say nothing, and one that never stops: others are served, and memory stays bounded."""
 
-from __future__ import annotations
-
 import resource
 import socket
 import threading

@@ -1,7 +1,5 @@
 """`backstay ctl` says of an etcd 3.4, 3.5 or 3.6 what etcdctl 3.7.3 says of it; `tests/compat` compares them on 3.7.3."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

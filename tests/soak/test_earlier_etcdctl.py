@@ -1,7 +1,5 @@
 """Earlier releases of etcdctl replay the whole script too: see the test in smoke for the newest."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """100,000 writes of every kind to an encrypted store that is killed again and again: no file ever has a plain value."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

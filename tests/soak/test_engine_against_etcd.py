@@ -1,7 +1,5 @@
 """Many more random requests to the engine and to a real etcd."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.engine_histories import NO_WAIT_FOR_THE_DISK, compare_histories

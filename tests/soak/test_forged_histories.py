@@ -1,7 +1,5 @@
 """Ten thousand random histories with a thief in them; what the usual run has time for is tests/model/test_forged_histories.py."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

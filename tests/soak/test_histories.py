@@ -1,7 +1,5 @@
 """Four hundred rounds of random histories on every release; twenty seeds, each on a new server."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.histories import run_history

@@ -1,7 +1,5 @@
 """Hostile values for everything above the decoder of Kubernetes objects: ten minutes of them, from the seed of the run."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

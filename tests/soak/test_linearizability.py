@@ -1,7 +1,5 @@
 """A hundred histories of a thousand calls by eight clients, each with a kill -9 in the middle."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

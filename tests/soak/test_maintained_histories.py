@@ -1,7 +1,5 @@
 """Many more and longer histories of backups, marks, merges and sweeps than the usual run has time for."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

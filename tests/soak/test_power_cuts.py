@@ -1,7 +1,5 @@
 """Ten power cuts on every release: the best directory with its whole log has every write that was acknowledged."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

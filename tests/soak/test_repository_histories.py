@@ -1,7 +1,5 @@
 """Thousands of random histories, backed up at random moments and given back; tests/model holds a sample of them in CI."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 `tests/formats/test_restore_on_real_etcd.py` runs a covering set of it in CI.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

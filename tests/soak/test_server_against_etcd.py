@@ -1,7 +1,5 @@
 """Many more random histories over the wire, to backstay and to a real etcd."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.server_histories import OUR_ARGUMENTS, REAL_ARGUMENTS, compare_servers

@@ -1,7 +1,5 @@
 """Fifty kills of a server that writes and checkpoints, each followed by a real etcd on what it left."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.support.harness.peers import Peer

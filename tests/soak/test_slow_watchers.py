@@ -1,7 +1,5 @@
 """Watchers that do not read: the server goes on, does not keep everything for each of them, and they miss nothing."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from queue import SimpleQueue
 from typing import Any

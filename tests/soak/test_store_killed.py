@@ -1,7 +1,5 @@
 """Hundreds of kills of a store that writes, on one directory."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.support.server.killed_store import kill_again_and_again

@@ -3,8 +3,6 @@
 make soak PYTEST_ARGS='tests/soak/test_whole_lives.py -k seed-7618'
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

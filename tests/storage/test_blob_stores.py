@@ -1,7 +1,5 @@
 """The drivers of blob stores keep the contract on real servers, and a bad server is found out."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

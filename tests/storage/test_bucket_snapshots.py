@@ -1,7 +1,5 @@
 """A snapshot that another program has put into a bucket is read from there by every command, on a real S3 server."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

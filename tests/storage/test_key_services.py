@@ -4,8 +4,6 @@ Vault's Transit is HashiCorp's own engine where `make peers` could build it (key
 beside a stand-in that follows its reference; AWS KMS is a stand-in always.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass

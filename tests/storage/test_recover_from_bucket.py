@@ -1,7 +1,5 @@
 """`recover` finds its source on a real S3 server."""
 
-from __future__ import annotations
-
 import shlex
 from contextlib import closing
 from pathlib import Path

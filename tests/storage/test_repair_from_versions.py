@@ -1,7 +1,5 @@
 """`repair` writes nothing off that an older version in a bucket could bring back."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A repository keeps its promises on every kind of store: found, filled, continued, verified, and given back."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager

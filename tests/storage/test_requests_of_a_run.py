@@ -1,7 +1,5 @@
 """A run of the timer sends a storage as many requests after a week as on the first day, and a bucket at most ten."""
 
-from __future__ import annotations
-
 import re
 import select
 import socket

@@ -1,7 +1,5 @@
 """The jobs of the second week on a terminal, with real etcd, a directory and MinIO. Each command is guessed or printed."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The set-ups that the manual recommends, from `config init` to a restore: on MinIO, on Azurite, and on imitations of others."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

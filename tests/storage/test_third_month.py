@@ -1,7 +1,5 @@
 """The jobs of the third month, with three hosts, a directory and two providers. Each command is guessed or printed."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

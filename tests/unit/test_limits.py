@@ -1,7 +1,5 @@
 """What unpacks, decodes or nests ends somewhere: the limits of docs/reference/limits.md that no other test tries."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import io

@@ -1,7 +1,5 @@
 """`python -m tools.cluster [KIND ...]` builds the disks of `make test-cluster` that the cache lacks."""
 
-from __future__ import annotations
-
 import sys
 
 from tools.cluster.disks import KINDS, Disks

@@ -1,7 +1,5 @@
 """Directories in the user's cache that are filled once, and get their name only when they are whole."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import shutil

@@ -7,8 +7,6 @@
 Tests start from a copy of one of these with backstay installed. Only this last step is repeated when backstay's source changes.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 import time

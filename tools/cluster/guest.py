@@ -1,7 +1,5 @@
 """A running guest. The host talks to the agent in it over a serial line, one line of JSON for each command and each answer."""
 
-from __future__ import annotations
-
 import base64
 import itertools
 import json

@@ -1,7 +1,5 @@
 """What runs a guest: KVM where the host has it, and user-mode Linux elsewhere. A guest gets no files or network of the host."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

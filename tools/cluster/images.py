@@ -2,8 +2,6 @@
 images have them. The names begin with `images.invalid`, because a guest never pulls anything.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """What an administrator downloads, built from this checkout for this machine: the .deb, the image and the chart."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

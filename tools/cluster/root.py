@@ -7,8 +7,6 @@
 The packages are installed in a chroot, where mmdebstrap lets no service start.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

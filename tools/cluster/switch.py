@@ -1,7 +1,5 @@
 """An Ethernet switch in a thread. Its ports are socket pairs, so a frame can reach another guest and nothing else."""
 
-from __future__ import annotations
-
 import select
 import socket
 import threading

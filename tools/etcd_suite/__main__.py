@@ -8,8 +8,6 @@
 Which cases `backstay serve` is tried with depends on the real etcd's results. So etcd runs first, unless its results are known.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

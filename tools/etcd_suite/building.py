@@ -8,8 +8,6 @@ A second form is needed because the module asks for three members wherever it do
 robustness tests exist in that form only, and kill the member: other failures would need hooks compiled into the server.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -7,8 +7,6 @@ A test that runs for longer than it may is ended with every etcd that it started
 interrupted run goes on where it was.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

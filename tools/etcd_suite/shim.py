@@ -6,8 +6,6 @@ It becomes the program it has chosen (the same process, so that signals and exit
 line of JSON to the journal: pid, name, members, server. Standard library only, and it must start fast.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

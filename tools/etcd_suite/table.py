@@ -4,8 +4,6 @@ A case counts when all members that it started had a store of one member with th
 if it is so there, else in the one-member form. What etcd itself does not pass or skips here judges nobody, and is counted apart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path

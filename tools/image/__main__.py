@@ -8,8 +8,6 @@ Push it with whatever you have: `skopeo copy oci:build/image docker://registry.e
 printed depends on the day's packages of Debian and conda-forge, requirements/base.lock and the sources; on nothing else.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

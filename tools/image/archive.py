@@ -9,8 +9,6 @@ For the host at 18:30 whose Python is old, or not there, and that reaches no reg
 name, so the host's may be older than ours.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The metadata of the image: its program, its user, its version."""
 
-from __future__ import annotations
-
 import backstay
 from tools.image.layout import ImageFacts
 from tools.image.root import PROGRAM, ROOT

@@ -7,8 +7,6 @@
 Same files, same bytes: the entries are sorted by name, belong to root, and have one time.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

@@ -1,7 +1,5 @@
 """The Python of the image and the packages. It comes from conda-forge, because Debian 12's is too old for backstay."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

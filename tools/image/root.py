@@ -8,8 +8,6 @@ compiled ahead, because the container's root is read-only and a CronJob starts i
 depend on times, so the same input gives the same bytes.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The wheel of this tree, as the image and the archive take it."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """`python -m tools.kubernetes_table`: see the package."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -6,8 +6,6 @@
  "messageSince": {MESSAGE: "1.27"}, "messageUntil": {MESSAGE: "1.30"}}
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 HEAD = """\

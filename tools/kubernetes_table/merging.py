@@ -5,8 +5,6 @@ until      the last one, where the message went on without it
 was        flags of older releases, each up to and including `until`
 """
 
-from __future__ import annotations
-
 import itertools
 from typing import Any
 

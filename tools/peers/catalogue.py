@@ -4,8 +4,6 @@
 this before anything is installed.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

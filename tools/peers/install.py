@@ -8,8 +8,6 @@ and is no failure: the tests that need it are then skipped, and the summary of t
 `BACKSTAY_REQUIRE_ETCD=1`, as in `.ci/run`, is a missing etcd a failure.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

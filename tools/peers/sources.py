@@ -4,8 +4,6 @@ Each function fills a scratch directory and returns where each program lies in i
 reason that people will read. None of them installs anything into the system.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

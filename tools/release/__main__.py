@@ -6,8 +6,6 @@
 A copy of the commit is built, by its own tools. So other commits, changed files and the place of the checkout make no difference.
 """
 
-from __future__ import annotations
-
 import argparse
 import io
 import os

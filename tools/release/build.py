@@ -3,8 +3,6 @@
 `make release` starts this in a copy of the commit, with the commit's time in SOURCE_DATE_EPOCH.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tempfile

@@ -3,8 +3,6 @@
 The gccs come with the headers of glibc 2.17, so the extension loads on every Linux of the last ten years.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

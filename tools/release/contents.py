@@ -4,8 +4,6 @@ Python packages, Debian's and conda-forge's come from the built files, Rust crat
 that are compiled into the extension.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

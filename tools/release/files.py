@@ -5,8 +5,6 @@ backstay/    the upper layer
 whole/       both in one directory, which starts from anywhere (tools/image/archive.py): the archive and the packages
 """
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import dataclass
 from pathlib import Path

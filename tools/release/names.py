@@ -10,8 +10,6 @@
 `make release` does the same in its copy of the commit, so a commit that names no version yet can be released too.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

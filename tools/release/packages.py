@@ -13,8 +13,6 @@ not connect to etcd.
 dpkg-deb and rpmbuild pack them, with `scripts.py`. Their time is SOURCE_DATE_EPOCH.
 """
 
-from __future__ import annotations
-
 import gzip
 import os
 import shutil

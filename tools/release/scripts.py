@@ -4,8 +4,6 @@ A run during an upgrade would load files of both releases. So the scripts stop t
 The list of these timers is below /run: if the host reboots in between, systemd starts them anyway.
 """
 
-from __future__ import annotations
-
 WAIT_SECONDS = 600
 """For a run in progress. A drill can take hours, and the package manager must not hang for so long."""
 

@@ -6,8 +6,6 @@
 SIGNERS has the public key in the format of `allowed_signers`. Users keep it from one release to the next.
 """
 
-from __future__ import annotations
-
 import hashlib
 import subprocess
 from pathlib import Path

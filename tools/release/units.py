@@ -4,8 +4,6 @@ They are those of `backstay deploy systemd`, for any cluster. That command write
 backups go.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import PurePosixPath
 

@@ -1,7 +1,5 @@
 """`python -m tools.surface [--write]`: see the package."""
 
-from __future__ import annotations
-
 import sys
 
 from tools.surface import released

@@ -4,8 +4,6 @@ A name keeps its promise when every way to call it still binds: with the least t
 with everything by name. So parameters may get defaults, and new ones that have a default may join.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Callable, Iterator

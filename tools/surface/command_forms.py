@@ -3,8 +3,6 @@
 --flag   --value=   --choice=a|b   --repeatable=*   --needed=!   <argument>   <argument>?   <arguments>...   +shared
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

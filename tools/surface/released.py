@@ -1,7 +1,5 @@
 """The list of what was released, as a file, and its comparison with the product of today."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The surface of the product as it is: for each part, what has a name, and in which form."""
 
-from __future__ import annotations
-
 import enum
 import importlib
 import inspect

@@ -12,8 +12,6 @@ variables are those of Azure's own command line and SDKs:
 Azure deletes the parts of an interrupted upload after a week.
 """
 
-from __future__ import annotations
-
 import binascii
 from base64 import b64decode
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ For example, three of five tested servers with the S3 API overwrote an existing 
 `doctor` and `snapshot rotate` call `probe`. It writes one small object under a new name and deletes it again.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 Callers pass the environment variables as an argument.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 

@@ -5,8 +5,6 @@ text also contains requests, so only the code, the message and the address are u
 address, certificate, signature, permission, bucket, feature.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Mapping

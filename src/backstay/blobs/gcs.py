@@ -12,8 +12,6 @@ The parts of an interrupted upload may stay and cost money. A lifecycle rule of 
 (AbortIncompleteMultipartUpload) deletes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

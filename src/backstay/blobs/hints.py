@@ -11,8 +11,6 @@ Without the hint, backstay would take each text on the left for a local director
 module is imported only after a failure, or for a location that looks like one of these.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

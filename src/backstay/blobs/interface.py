@@ -9,8 +9,6 @@ For every method: several threads may call it at once. It checks names with `che
 a call that changes something; the wrapper `retry` does.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta

@@ -12,8 +12,6 @@ The driver never creates the directory of the store: if the backup disk is not m
 It neither follows nor lists symbolic links. All durable steps use `durable.Disk`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -16,8 +16,6 @@ the variables that `azure` and `gcs` list; `BACKSTAY_SFTP_PASSWORD`,
 `HOME`, `USER`.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import re

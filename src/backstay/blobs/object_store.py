@@ -10,8 +10,6 @@ obstore reads environment variables by itself. Explicit options take precedence 
 module repeats only the upload of a single part; `RetryingStore` repeats all other requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import chain

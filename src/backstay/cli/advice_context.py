@@ -1,7 +1,5 @@
 """Tells suggested commands what the user has typed: the options that they must repeat, and the subjects for their placeholders."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -4,8 +4,6 @@
 command module may be imported here, so that `backstay --help` stays fast.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys

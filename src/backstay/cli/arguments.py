@@ -6,8 +6,6 @@ restore --to -, export -o yaml    click would take these as the name of a new fi
 --cluster eu --cluster us         only the last one counts: a warning, because scripts replace an option in this way
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ in their help.
 particular command appears here.
 """
 
-from __future__ import annotations
-
 import copy
 import importlib
 import inspect

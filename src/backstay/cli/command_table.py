@@ -5,8 +5,6 @@ its own help, so this module must not import other modules of backstay. The comm
 `commands/ctl/command_table.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import Enum
 

@@ -12,8 +12,6 @@
 A command about a repository uses `repository_command` of `options/repository.py`, and gets a `RepositoryCall`.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

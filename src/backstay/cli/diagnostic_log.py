@@ -1,7 +1,5 @@
 """Sends the diagnostic log of one command to stderr and to a file. `telemetry/log.py` explains how to write to it."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import sys

@@ -4,8 +4,6 @@ Only the command knows whether its option takes a value. So each word that names
 are exactly a list of options.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol, TypeGuard, runtime_checkable
 

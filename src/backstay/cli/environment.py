@@ -5,8 +5,6 @@ module removes the quotes and the carriage return, and replaces `~` by the home 
 change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 _PREFIXES = ("BACKSTAY_", "ETCDCTL_", "AWS_", "AZURE_", "GOOGLE_")

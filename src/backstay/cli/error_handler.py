@@ -13,8 +13,6 @@ and with `--log-format json` or `-o json` one JSON object on one line. A traceba
 with `--log-format json`, `--debug` or `BACKSTAY_DEBUG`.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import re

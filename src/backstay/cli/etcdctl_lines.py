@@ -7,8 +7,6 @@
 `get a b` stays backstay's: if a mistyped SOURCE were read as a range of keys, the command would succeed with a wrong answer.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path

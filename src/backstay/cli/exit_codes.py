@@ -5,8 +5,6 @@
 unsupported format, and 128 for an unusable certificate file. For all other failures, each command has its own status.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 from backstay.errors import ExitStatus

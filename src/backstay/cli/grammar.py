@@ -8,8 +8,6 @@
 click knows only a part of this. So `read_words` reads the line first, and `for_click` writes it again for click.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Lets confirmed work outlive its terminal, as nohup does. Ctrl-C and SIGTERM still stop it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

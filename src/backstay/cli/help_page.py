@@ -3,8 +3,6 @@
 Both begin with the examples. The short page has as many options as fit: first those of the examples, then the command's own.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Sequence

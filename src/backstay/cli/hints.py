@@ -3,8 +3,6 @@
 This module is imported only after a failure.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 import shlex

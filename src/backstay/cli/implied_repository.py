@@ -1,7 +1,5 @@
 """The repository that a suggested command need not name, because the command would choose the same one from backstay.toml."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -4,8 +4,6 @@
 variables only from this object, so that tests can set the variables.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field

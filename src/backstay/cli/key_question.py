@@ -1,7 +1,5 @@
 """Asks a person for a secret key, without showing it: for `--identity -`, and if no other key has opened a backup."""
 
-from __future__ import annotations
-
 import os
 import select
 import sys

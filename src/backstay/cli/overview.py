@@ -3,8 +3,6 @@
 README.md shows the same steps; `tests/docs/test_readme.py` compares them. `backstay --help-all` lists every command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

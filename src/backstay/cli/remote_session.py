@@ -1,7 +1,5 @@
 """`backstay --remote-session`, which --hosts starts on each host. People do not type it."""
 
-from __future__ import annotations
-
 import os
 import signal
 from functools import partial

@@ -1,7 +1,5 @@
 """The changes of a watch, for programs. They are read ahead in the background, so a watch stays current while nobody iterates."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

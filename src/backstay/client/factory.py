@@ -1,7 +1,5 @@
 """Creates a client for a given address, else for the address in the environment, else for the etcd of this host."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """What both clients do with keys: read, write, delete, and transactions. `etcd.raw` has every option of every call."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import overload
 

@@ -1,7 +1,5 @@
 """A lock or a leadership of a program. Both clients have the same methods; with `async`, those that wait are awaited."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ContextDecorator
 from typing import Self

@@ -3,8 +3,6 @@
 Thread-safe, and a forked child may go on using it. Raises the errors of `backstay.errors`, and `TypeError` for a wrong argument.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from typing import Any, overload
 

@@ -7,8 +7,6 @@ etcd.transact(
 )
 """
 
-from __future__ import annotations
-
 import inspect
 import warnings
 from collections.abc import Awaitable, Callable, Generator

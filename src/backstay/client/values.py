@@ -4,8 +4,6 @@ Text is UTF-8. If a program passes a prefix as `str`, it gets the keys as `str`;
 is not valid UTF-8 can also be a `str` (`surrogateescape`), and the program can pass it back unchanged.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Self
 

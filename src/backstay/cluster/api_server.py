@@ -3,8 +3,6 @@
 A recovery stops the API server only together with that etcd, and `doctor` reports on it only there.
 """
 
-from __future__ import annotations
-
 import re
 
 from backstay.cluster.certificates.inspect import CertificatePaths, read

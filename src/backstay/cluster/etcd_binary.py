@@ -3,8 +3,6 @@
 It installs and downloads nothing. `etcd_search` also looks at the processes and images of a host.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -10,8 +10,6 @@ used only if root's own files name it, if it lies beside the control plane's oth
 repository of `PUBLISHERS`. `host.executables` has the rule for files.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import posixpath

@@ -4,8 +4,6 @@ Pure. The tables were measured with 3.4.23, 3.5.35, 3.6.16 and 3.7.3: each relea
 unknown flag ends etcd at once, but etcd ignores an unknown ETCD_ variable, and an unknown line in its settings file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from backstay.server.settings import FLAGS, FlagType

@@ -1,7 +1,5 @@
 """Finds wrong values among etcd's settings, and the right values if the other settings or this host show them. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum, auto

@@ -3,8 +3,6 @@
 Called after a cluster was started, and after a host has joined a cluster.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping
 from dataclasses import dataclass

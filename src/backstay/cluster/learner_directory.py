@@ -13,8 +13,6 @@ token even at the first start. Writing these records before etcd starts has two 
 recover uses this module.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.durable import Disk, durable_directory, make_parents, write_durable

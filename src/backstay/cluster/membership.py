@@ -7,8 +7,6 @@ promotion until the learner has caught up. etcd may refuse a change that it acce
 change. So each change is repeated until it has taken effect. `local` and recover use this module.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Connects to the peer port of another member with the files of this host's etcd, to find out whether etcd itself could."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ A port that does not answer proves nothing by itself. But if it answers worse fr
 something between the two is in the way. That also works for a stopped member: its host refuses, where a firewall drops.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor

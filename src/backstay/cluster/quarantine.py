@@ -6,8 +6,6 @@ killed. It changes the directory and does not sync it, so the caller must throw 
 A member of a larger cluster cannot be tested in this way, because one member alone has no quorum.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import signal

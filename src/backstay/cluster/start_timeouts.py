@@ -3,8 +3,6 @@
 A large store on a slow disk takes minutes to read and to copy, so fixed timeouts would be too short.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Callable

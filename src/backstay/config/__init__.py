@@ -5,8 +5,6 @@ the file, and `objectives` collects the promise to one cluster. Callers pass the
 secret.
 """
 
-from __future__ import annotations
-
 from backstay.config.parser import load
 from backstay.config.search_path import find
 

@@ -1,7 +1,5 @@
 """Hints for a backstay.toml that is not valid TOML or has an unknown key. This module is imported only after such a mistake."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import NamedTuple

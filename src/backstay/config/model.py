@@ -1,7 +1,5 @@
 """The contents of `backstay.toml` as typed values, which `parser` has checked. A field declares its setting."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from datetime import datetime, timedelta

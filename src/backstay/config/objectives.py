@@ -1,7 +1,5 @@
 """The promise to one cluster: how often it is backed up, where and how long backups stay, and what the 3-2-1 rule still needs."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from urllib.parse import urlsplit
 

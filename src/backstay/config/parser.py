@@ -4,8 +4,6 @@ This module parses the text, and `sections` reads the tables. For text that is n
 the text after this mistake cannot be read.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import re

@@ -1,7 +1,5 @@
 """Mistakes in a configuration: each with its line, what is wrong, what was expected, and what to write instead."""
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass

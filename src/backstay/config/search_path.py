@@ -9,8 +9,6 @@
 Files are never merged, so all settings are in one file. An empty variable counts as unset.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from pathlib import Path

@@ -4,8 +4,6 @@ Reading does not stop at the first mistake. A wrong value is reported once and l
 reported again.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Collection, Mapping

@@ -5,8 +5,6 @@
 From this line follow the known keys, the required ones, and the schema of the Helm chart (`python -m tools.chart_schema`).
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple

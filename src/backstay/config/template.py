@@ -1,7 +1,5 @@
 """Writes the text of a first `backstay.toml`, and edits it. The caller checks the text before saving it."""
 
-from __future__ import annotations
-
 import functools
 import operator
 from collections.abc import Iterator, Mapping, Sequence

@@ -6,8 +6,6 @@ promised    `rpo`, which otherwise follows from when backups start, and `rto`
 like        a built-in tier, for what the table leaves open
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, timedelta

@@ -5,8 +5,6 @@ comments to find the end of a value. Elements of a list have their own lines, un
 deeper elements, get the line of the value that contains them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -3,8 +3,6 @@
 A value that looks like a secret is never repeated in a message.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import unicodedata

@@ -11,8 +11,6 @@ on another site, the browser does not send the cookie (`SameSite=Strict`). The v
 the same address.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections.abc import Callable

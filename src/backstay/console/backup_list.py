@@ -1,7 +1,5 @@
 """Reads the list of a cluster's backups from the manifests and notes of its repository. No backup is opened."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from contextlib import suppress

@@ -3,8 +3,6 @@
 This module only finds the words. Whether anything is wrong is decided in `backups.agent.status`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise

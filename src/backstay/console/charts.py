@@ -4,8 +4,6 @@ Positions are in per cent, so a picture becomes wider with its page, but the let
 SVG path in a picture that is 1000 units wide, so a thousand backups take only a few kilobytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The deletions on the first page and on the page of changes. `status` and `kube lost` print the same ones."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from datetime import datetime

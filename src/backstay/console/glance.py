@@ -3,8 +3,6 @@
 Each tone has a colour and a sign in the style sheet. What was not seen is unknown, and never good.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from enum import StrEnum

@@ -4,8 +4,6 @@
 each other, so a list of Pods or of one namespace is a few ranges of rows.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 from array import array

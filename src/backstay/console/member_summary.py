@@ -1,7 +1,5 @@
 """The members of a running etcd in words, for their page and for the first page."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

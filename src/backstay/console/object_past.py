@@ -1,7 +1,5 @@
 """The past of one object for its page. For a repository, that is all kept days, up to the running etcd."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The versions of one object, the newest first, each with the fields that it changed."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -4,8 +4,6 @@ sort=Age      by this column, the smallest first        after=KEY     the rows t
 sort=-Age     the largest first
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple

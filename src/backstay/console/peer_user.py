@@ -1,7 +1,5 @@
 """Finds the local user who owns the other end of a loopback TCP connection."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Links from one Kubernetes object to others: its owners, its node, its Pods, what it owns, and its events."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.console.request_context import Moment, Visit

@@ -1,7 +1,5 @@
 """`backstay report --html`: one file without scripts or links, for the screen and for paper."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import datetime

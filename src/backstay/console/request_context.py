@@ -1,7 +1,5 @@
 """One request for a page: the dataset, the moment that the visitor looks at, and links that keep both."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """The results of page functions: a page, another address, or the output of a command."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from itertools import pairwise
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Makes the commands that write older objects and keys back into the running cluster. The console itself writes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.console.request_context import Moment, Visit

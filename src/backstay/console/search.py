@@ -4,8 +4,6 @@ Names are in the index, so they are found at once. A search in values reads the 
 if the visitor asks for it.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

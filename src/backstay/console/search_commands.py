@@ -4,8 +4,6 @@ The console's search understands more than any command: kinds, namespaces, annot
 depends on how the objects were found, and a page has none if no command would print the same objects.
 """
 
-from __future__ import annotations
-
 from backstay.console.request_context import Visit
 from backstay.console.responses import Words
 from backstay.console.search import WITHOUT_NAMESPACE, Found, is_about

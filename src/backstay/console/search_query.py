@@ -8,8 +8,6 @@
 An object must match every word and every condition.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Two pages are computed at a time, in threads. If a page takes longer than `PATIE
 requests the real page again at once. The work continues meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import itertools

@@ -4,8 +4,6 @@ If a page needs the list of backups and the list is older than `FRESH_SECONDS`, 
 pages that show the list look for new backups every time.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager

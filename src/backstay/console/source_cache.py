@@ -3,8 +3,6 @@
 Only one page at a time reads a state. Other pages that need the same state wait; pages that need another state do not.
 """
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections import OrderedDict

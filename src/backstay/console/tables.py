@@ -1,7 +1,5 @@
 """The columns of one kind of objects, as `kubectl get` prints them, and the order of their cells."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from datetime import datetime

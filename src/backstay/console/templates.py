@@ -1,7 +1,5 @@
 """Fills the templates of `files/`. Every text is escaped, and an unknown name is an error."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Sequence
 from importlib.resources import files

@@ -1,7 +1,5 @@
 """Two texts side by side, line by line, with the changed part of each line marked, and long equal parts folded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Numbers, times and durations as the pages write them. All times are in UTC."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """The scale above a page: the moments on it, and the address to which a moved moment leads."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay import errors

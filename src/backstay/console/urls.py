@@ -3,8 +3,6 @@
 address("shop", "objects", at="2026-12-23T12:00:00Z", ns="production")    /shop/objects?at=2026-12-23T12:00:00Z&ns=production
 """
 
-from __future__ import annotations
-
 from urllib.parse import quote, urlencode
 
 from backstay.server.http.messages import Request

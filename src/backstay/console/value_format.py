@@ -1,7 +1,5 @@
 """Values of keys as the pages show them: JSON with line breaks, text, or bytes in hexadecimal."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

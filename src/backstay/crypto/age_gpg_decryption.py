@@ -3,8 +3,6 @@
 Memory use does not depend on the size of a file. `gpg` uses the keyring of the current user, and never asks for a passphrase.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

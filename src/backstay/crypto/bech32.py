@@ -5,8 +5,6 @@
 This module supports only identities: 32 bytes with the prefix `age-secret-key-`. It follows BIP 173, but without the length limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 _ALPHABET = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"

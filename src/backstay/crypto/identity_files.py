@@ -4,8 +4,6 @@ AGE-SECRET-KEY-1...                     as age-keygen writes it, also with comme
 -----BEGIN OPENSSH PRIVATE KEY-----     ed25519 and RSA; also the older RSA PRIVATE KEY and PRIVATE KEY
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -9,8 +9,6 @@ A writer needs only the public keys. A passphrase is an age identity too: Argon2
 the trust document.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Sequence
 from dataclasses import field

@@ -26,8 +26,6 @@ last frame has a flag, so a truncated object is detected. GCM does not commit to
 Without a key (suite `PLAINTEXT`) the tag is a SHA-256, which detects damage but does not stop an attacker.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import struct

@@ -6,8 +6,6 @@
 A line that begins with `#` is a comment. A key with too few or too many letters is returned too, so that the caller can report it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A signal that ends the import early makes the Rust part of pyrage panic, and the
 handled after the import.
 """
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Iterator

@@ -8,8 +8,6 @@ Memory use does not depend on the size of a file. Recipients are checked when th
 matches several keys of the keyring is refused, because the owner of the wrong key could read all Secrets of the cluster.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import shutil

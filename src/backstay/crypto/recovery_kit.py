@@ -1,7 +1,5 @@
 """The keys of a recovery kit: a root key, and an identity that opens the backups."""
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Callable
 from contextlib import suppress

@@ -7,8 +7,6 @@ The signature is Ed25519 over `backstay signed document 1`, a newline, and the f
 line is parsed. The caller decides whether the key may sign such a document, and interprets the fields.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json

@@ -1,7 +1,5 @@
 """The run of an agent, which makes the backups. It needs no key that decrypts them."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 If sending fails, the run only warns.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 import tomllib

@@ -1,7 +1,5 @@
 """Stores every change in etcd for `backstay run` and `backstay archive`. Each cluster has one thread for each repository."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import threading

@@ -1,7 +1,5 @@
 """What the runs of an agent and of a maintainer share: the lock, the reports of failed runs, and the export of metrics."""
 
-from __future__ import annotations
-
 import functools
 import os
 from abc import ABC, abstractmethod

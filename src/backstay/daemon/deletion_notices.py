@@ -1,7 +1,5 @@
 """Sends the one notice about a deleted namespace or definition. It is no trouble: it has no reminder and no end."""
 
-from __future__ import annotations
-
 import socket
 from collections import Counter
 from collections.abc import Sequence

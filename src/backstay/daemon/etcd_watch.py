@@ -3,8 +3,6 @@
 It holds no lock, has a deadline, and raises nothing, so that no backup waits for it or fails because of it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

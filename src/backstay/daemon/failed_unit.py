@@ -1,7 +1,5 @@
 """Finds out why systemd has given up on a run, for the unit that sends the alert about it."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The run of a maintainer, which has a key that decrypts backups. It tests, merges and deletes them, and makes none."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from backstay import errors

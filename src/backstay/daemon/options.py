@@ -1,7 +1,5 @@
 """What the command line gives to a run, and what it gets back."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path

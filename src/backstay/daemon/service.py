@@ -1,7 +1,5 @@
 """`backstay run` as a service: it checks every minute, and keeps the archives, until it gets SIGTERM."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The signing keys for a host without a state directory of its own, such as a pod."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 This module has the order of the phases. A run can be killed between any two of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from backstay import errors

@@ -3,8 +3,6 @@
 A run that has worked always asks the repositories. Any other run does so only every few hours, or when something has changed.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ The new file is written beside the old one, compared with it, and then replaces 
 no member can start on it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

@@ -5,8 +5,6 @@ success and answers reads again; after a time-out, the round ends. Two rounds at
 with a lease, `LOCK`, prevents that. If the store has no space left, the key cannot be written, and the round runs without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ A member is unavailable while its database is rewritten. If one of three members
 quorum. So all members must be healthy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

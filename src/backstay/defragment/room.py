@@ -1,7 +1,5 @@
 """The room for a defragmentation. etcd writes a copy of its database, and may end if that fills the disk."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The warnings that a person has accepted, with `accept_warnings` in backstay.toml or with `doctor --skip CODE`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from backstay.errors.findings import Finding, Severity, catalogue

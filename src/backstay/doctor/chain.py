@@ -5,8 +5,6 @@
 The same walk chooses among the faults of one host, and among the causes that several hosts have found.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum, IntEnum, auto

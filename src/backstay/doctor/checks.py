@@ -1,7 +1,5 @@
 """All checks, ordered by urgency for somebody whose cluster is down. Their names are the values of --only and --skip."""
 
-from __future__ import annotations
-
 from backstay.doctor.rule import Check
 from backstay.doctor.subjects import (
     api_server,

@@ -1,7 +1,5 @@
 """doctor's facts as the verdict takes them: one host is a cluster seen from one place. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

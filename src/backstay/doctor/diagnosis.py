@@ -3,8 +3,6 @@
 The rules find a cause on this machine. Whether the cluster is healthy is decided by `verdict` alone, so an all-clear needs both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """What an answer shows beside its cause. No rule filters it, so a person can see what the rules have missed. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 None means that a fact does not apply to this host, or was not needed. A fact that a probe may fail to get has the type `Maybe`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The state of each link of the chain, for the screen: a person who sees the broken links can disagree with the cause. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum

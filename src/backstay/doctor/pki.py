@@ -1,7 +1,5 @@
 """Lists and checks the certificates in a directory with kubeadm's layout, for `backstay pki show`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime

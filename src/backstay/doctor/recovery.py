@@ -3,8 +3,6 @@
 `verdict` has every rule about data. This module chooses the words, and the command that fits the way in which etcd is installed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import assert_never

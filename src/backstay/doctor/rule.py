@@ -8,8 +8,6 @@ Advice has one of four forms, none of which can do harm if the diagnosis is wron
     Unknown     the fact that decides could not be found out
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import KW_ONLY, dataclass
 from typing import NamedTuple, TypedDict, Unpack

@@ -3,8 +3,6 @@
 Within a link, the smaller step comes first: a start or a correction loses nothing, and a recovery needs both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

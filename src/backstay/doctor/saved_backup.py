@@ -1,7 +1,5 @@
 """A backup from which `doctor` can restore control-plane files."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, field
 from datetime import datetime

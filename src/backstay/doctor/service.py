@@ -1,7 +1,5 @@
 """Advice about the program that runs etcd on this host: the kubelet, a unit or docker. The subjects build theirs from it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

@@ -5,8 +5,6 @@ log levels do not count, because etcd writes some reasons as warnings; ` ... ` s
 counts. So problems of the host come first: etcd reports them with general words, such as `failed to open database`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

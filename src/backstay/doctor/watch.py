@@ -3,8 +3,6 @@
 Nobody has asked, so the watch is more patient than `doctor`. A reboot or one stall wakes nobody.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple

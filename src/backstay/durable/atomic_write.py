@@ -3,8 +3,6 @@
 If several processes write the same target at once, the first one to finish succeeds, and the others get an error.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

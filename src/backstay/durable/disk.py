@@ -3,8 +3,6 @@
 Tests use another implementation, which can simulate an error or a crash at any step.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

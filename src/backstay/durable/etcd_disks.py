@@ -5,8 +5,6 @@ settings nor the right to inspect its process, which our units lack. The locks o
 sees them. If we mistake another program for etcd, we only leave it room too.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import re

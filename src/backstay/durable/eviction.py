@@ -1,7 +1,5 @@
 """The free space below which the kubelet evicts the pods of a node."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

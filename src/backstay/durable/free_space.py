@@ -1,7 +1,5 @@
 """Checks for free space before long work that would fail without it."""
 
-from __future__ import annotations
-
 import os
 import resource
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Keeps new private keys and secret files out of git working trees, where the next `git add .` would publish them."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

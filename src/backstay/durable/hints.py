@@ -3,8 +3,6 @@
 `run the command with sudo` helps neither root, nor on a read-only disk, nor if the server of a share is gone.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 

@@ -3,8 +3,6 @@
 Without the second check, a new repository would be created on the system disk, below the empty mount point.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import re

@@ -4,8 +4,6 @@ Such a file is on the disk of its directory, with two exceptions while memory is
 etcd's disk, where our writes would delay those of etcd.
 """
 
-from __future__ import annotations
-
 import errno
 import io
 import os

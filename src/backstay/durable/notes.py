@@ -4,8 +4,6 @@ A run that cannot note an alert would send it again, and could not count how lon
 to shared memory, until the disk accepts a later one. A note must have no secret, and losing it in a reboot must do no harm.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from contextlib import suppress

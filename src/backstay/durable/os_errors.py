@@ -1,7 +1,5 @@
 """Turns problems with writing into declared errors: existing targets, and errors of the operating system."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -4,8 +4,6 @@ etcd answers a write only after a sync, and the disk serves that sync after ever
 writeback of a large file and the discarding of its blocks after a deletion fill that queue for up to seconds.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

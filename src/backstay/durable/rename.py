@@ -3,8 +3,6 @@
 recover uses it for manifests and data directories.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -4,8 +4,6 @@ A new file gets the name by a rename, so that a crash leaves the old or the new 
 user could not read a file that root has changed, and a link into a secrets mount would become a file outside of it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

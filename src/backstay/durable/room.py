@@ -3,8 +3,6 @@
 `LocalDisk` asks while a file grows. `free_space.require_room` asks before long work.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -1,7 +1,5 @@
 """The directory for large temporary files: unpacked snapshots, rebuilt points, the directories of drills."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from pathlib import Path

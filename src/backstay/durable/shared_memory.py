@@ -1,7 +1,5 @@
 """This user's directory in shared memory, which has room while the disks are full, and which a reboot empties."""
 
-from __future__ import annotations
-
 import os
 import stat
 from contextlib import suppress

@@ -5,8 +5,6 @@ Earlier releases have left files under these names, so none may change. The modu
 A new fact is a new JSON field with its own name and a default, or a new file. Readers ignore the fields that they do not know.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from pathlib import Path

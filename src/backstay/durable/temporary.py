@@ -7,8 +7,6 @@ machines on a shared file system may not. So files of another kernel are removed
 A process that ends by itself also removes what it has made (`remove_own`). Nothing else is ever removed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import hashlib

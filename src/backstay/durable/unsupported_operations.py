@@ -3,8 +3,6 @@
 `LocalDisk` calls `lacks`. `report_to` sets the function that warns the user.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable

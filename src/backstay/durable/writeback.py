@@ -1,7 +1,5 @@
 """Flushes a large file to disk while it is still being written, so that the last sync is short."""
 
-from __future__ import annotations
-
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from backstay.durable.atomic_write import DurableFile

@@ -13,8 +13,6 @@ The statuses here are backstay's own (docs/reference/exit-codes.md). Some comman
 save|status|restore`, `hashkv`); the command line translates them.
 """
 
-from __future__ import annotations
-
 from backstay.errors.agent import *
 from backstay.errors.archive import *
 from backstay.errors.backups import *

@@ -1,7 +1,5 @@
 """Errors about runs that start by themselves."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 

@@ -1,7 +1,5 @@
 """Errors of the archive, which follows a running etcd."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 

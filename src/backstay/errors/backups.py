@@ -1,7 +1,5 @@
 """Errors about plain backups, and about the real etcd that proves one."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 

@@ -1,7 +1,5 @@
 """Errors about a running etcd and the machine it runs on."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 # Talking to a running etcd.

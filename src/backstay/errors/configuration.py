@@ -1,7 +1,5 @@
 """Errors about the file backstay.toml."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 

@@ -1,7 +1,5 @@
 """Errors about files and formats, targets and restores."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side

@@ -4,8 +4,6 @@ A check returns all its findings as data; it never stops at the first problem an
 JSON, and one function turns findings into an exit status. The codes are a stable API, explained by `backstay explain CODE`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum, IntEnum, auto
 

@@ -1,7 +1,5 @@
 """The parts of an error, and the catalogue of all declared errors."""
 
-from __future__ import annotations
-
 from enum import Enum, IntEnum
 from typing import Any, ClassVar, Self, cast
 

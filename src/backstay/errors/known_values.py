@@ -8,8 +8,6 @@ Code that finds a damaged object does not know under which name the user has giv
 A new thread knows nothing, unless its function is wrapped in `with_known_values`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar

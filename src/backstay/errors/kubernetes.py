@@ -1,7 +1,5 @@
 """Errors about Kubernetes objects in etcd and their encryption at rest."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 

@@ -1,7 +1,5 @@
 """Errors of the labs: disasters to practise on."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 

@@ -1,7 +1,5 @@
 """Errors about recovering a control plane."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 

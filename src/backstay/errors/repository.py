@@ -1,7 +1,5 @@
 """Errors about repositories: stored objects, keys and signatures, restores, and maintenance."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 

@@ -1,7 +1,5 @@
 """Errors of the store's server: where it listens, and why it stops."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 

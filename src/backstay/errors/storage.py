@@ -1,7 +1,5 @@
 """Errors about blob stores: directories, object stores and SFTP servers that hold backups."""
 
-from __future__ import annotations
-
 from backstay.errors.kinds import BackstayError, ErrorKind, ExitStatus, Side
 
 

@@ -24,8 +24,6 @@ A user who has started etcd by hand needs it only for the system's services.
 Only templates are parsed, never a finished text. A `Command` keeps its parts, and is written anew for ssh or for another shell.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """A fact is yes, no, or unknown. A probe that timed out, was refused or could not run gives `Unknown`, which proves no cause."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NoReturn
 

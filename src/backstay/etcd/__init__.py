@@ -17,8 +17,6 @@ on first use, so the value types load only what they need.
         print(client.maintenance.status().version)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from backstay.runtime.lazy_imports import lazy_names

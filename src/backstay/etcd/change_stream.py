@@ -9,8 +9,6 @@ Two habits of etcd make an ordinary watch expensive (docs/decisions/0090):
 Each part has a stream of its own, with a small window. So the parts can be read in order, while the later ones wait in etcd.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable, Iterator
 

@@ -3,8 +3,6 @@
 It is thread-safe, but only one thread may use a given watch or snapshot stream; another thread may cancel it.
 """
 
-from __future__ import annotations
-
 from google.protobuf.message import Message
 
 from backstay.etcd.change_stream import ChangeStream  # synchronous only

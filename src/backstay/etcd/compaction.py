@@ -1,7 +1,5 @@
 """Finds out how far a running etcd is compacted. etcd returns its compact revision only with a hash of all data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from backstay import errors

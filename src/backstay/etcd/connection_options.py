@@ -3,8 +3,6 @@
 This module is pure: it opens no file and resolves no name. Secrets do not appear in `repr`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Iterable

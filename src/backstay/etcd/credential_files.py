@@ -1,7 +1,5 @@
 """The error for a certificate or key of a client that cannot be read. Both discovery and the connection report it."""
 
-from __future__ import annotations
-
 import grp
 from pathlib import Path
 

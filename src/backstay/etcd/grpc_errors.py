@@ -4,8 +4,6 @@ Like etcd's own clients, this module first compares etcd's text, which is the sa
 texts, because several errors have the same code, `UNKNOWN`. The `why` of the error is always etcd's exact text.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from backstay import errors

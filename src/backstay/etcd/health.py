@@ -3,8 +3,6 @@
 The checks never change anything.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -4,8 +4,6 @@ A member advertises addresses that are valid in its own network: that of a conta
 has answered comes first, and an advertised address counts only if the right member answers there.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Reads pages such as `/metrics`, which a member serves on its client address beside gRPC."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator

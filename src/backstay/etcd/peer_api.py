@@ -1,7 +1,5 @@
 """Asks a member through its peer port, as other members do. That works even if it serves only clients on its own host."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ The modules that protoc writes for Python make all classes at once, and a short 
 `etcd/pb/` contain only the description of the messages, and this module passes it to protobuf.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any

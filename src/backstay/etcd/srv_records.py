@@ -6,8 +6,6 @@
 A service name is appended to the first label: `_etcd-client-ssl-NAME`.
 """
 
-from __future__ import annotations
-
 import sys
 
 from backstay import errors

@@ -4,8 +4,6 @@ A member answers no write while it computes HashKV. But each compaction reads al
 the last ten in memory. For the revision of such a compaction, HashKV returns the stored hash at once.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Mapping

@@ -3,8 +3,6 @@
 Every wait here ends soon after a signal (`runtime.clock.slices`).
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

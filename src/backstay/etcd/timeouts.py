@@ -3,8 +3,6 @@
 `connection_options.py` reads them; define no deadline anywhere else. All values are seconds.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 DIAL = 2.0

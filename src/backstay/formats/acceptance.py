@@ -1,7 +1,5 @@
 """A loss that a person has accepted for all repositories, as it is stored (docs/formats/history.md)."""
 
-from __future__ import annotations
-
 from backstay.runtime.quick_dataclass import dataclass
 
 

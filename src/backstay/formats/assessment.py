@@ -1,7 +1,5 @@
 """Whether a backup brings its cluster back, as its host has judged it (docs/formats/history.md)."""
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import NamedTuple
 

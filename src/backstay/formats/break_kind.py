@@ -1,7 +1,5 @@
 """The kinds of breaks, as a hold stores them (docs/formats/history.md)."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 _BEFORE_KIND = "after this backup, "

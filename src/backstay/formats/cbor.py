@@ -10,8 +10,6 @@ Go writes its strings as CBOR byte strings. Real binary data carries tag 22 and 
 an integer, because Go prints it like an integer.
 """
 
-from __future__ import annotations
-
 import base64
 import struct
 from typing import Any

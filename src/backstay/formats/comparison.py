@@ -1,7 +1,5 @@
 """What a new backup says about the one with which its host has compared it (docs/formats/history.md)."""
 
-from __future__ import annotations
-
 import hashlib
 from enum import Enum
 from typing import NamedTuple

@@ -5,8 +5,6 @@ A CRC can be continued: `extend(extend(0, a), b) == extend(0, a + b)`.
     "123456789" -> e3069283        "key" -> 1084519789 (the HashKV of an empty store)
 """
 
-from __future__ import annotations
-
 import google_crc32c
 
 

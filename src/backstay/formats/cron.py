@@ -1,7 +1,5 @@
 """Reads schedules of cron: the five fields, or a word such as `@hourly`."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -12,8 +12,6 @@ Pure: the caller lists the directory and passes the listings. Other modules chec
     0000000000000000-0000000000000000.wal    0000000000000003-00000000000000cd.snap    00000000000000cd.snap.db
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field

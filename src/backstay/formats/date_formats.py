@@ -10,8 +10,6 @@ A date such as 01/10/2026 is refused, because it is in January or in October. Th
 names stand for several zones.
 """
 
-from __future__ import annotations
-
 import re
 
 _NAMES = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")

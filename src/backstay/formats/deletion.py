@@ -3,8 +3,6 @@
 It has the names of namespaces, so it never leaves the host.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -6,8 +6,6 @@
 The numbers of these fields are the same in every type, so no schema is needed.
 """
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Any

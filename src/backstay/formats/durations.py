@@ -8,8 +8,6 @@
 A lowercase `m` means minutes, as in Go and Prometheus. An uppercase `M` is refused, because other programs use it for months.
 """
 
-from __future__ import annotations
-
 import re
 from fractions import Fraction
 from typing import NamedTuple

@@ -9,8 +9,6 @@
 Every release of etcd keeps this element, even in a snapshot and after a restore.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.formats import protowire

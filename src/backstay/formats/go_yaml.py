@@ -7,8 +7,6 @@
 It also reads UTF-16 with a byte-order mark, as Windows programs save it. Pure.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from functools import cache

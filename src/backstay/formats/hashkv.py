@@ -16,8 +16,6 @@ of that if `keep` is empty). So a file can also give the hash for a *later* comp
 snapshot is compared with a member that has compacted in the meantime.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from typing import NamedTuple

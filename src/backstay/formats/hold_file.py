@@ -6,8 +6,6 @@
 Hosts with earlier releases share the folder, and take any second line for a restore. So a new fact needs a file of its own.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple

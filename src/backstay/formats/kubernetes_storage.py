@@ -1,7 +1,5 @@
 """The first bytes of the keys and values that a Kubernetes API server stores in etcd. `kube.envelope` describes the values."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

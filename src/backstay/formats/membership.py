@@ -12,8 +12,6 @@ Ids exceed 2^53, so they are read as integers, never as floating point. The cont
 member in the same JSON (formats.raft). Unknown fields of newer releases are ignored.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

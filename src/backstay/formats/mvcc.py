@@ -17,8 +17,6 @@ it as a put of the empty key.
     0a 01 61 10 02 18 02 20 01 2a 01 31                         {key "a", create 2, mod 2, version 1, value "1"}
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterable

@@ -11,8 +11,6 @@ absent depending on the message), and every error needs an offset. A general pro
     12 03 61 62 63    field 2, bytes, "abc"
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

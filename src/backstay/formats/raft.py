@@ -16,8 +16,6 @@ Up to 3.6, etcd writes every scalar, even zeros. This module does the same, beca
 fields that were never set, so readers treat an absent field as zero.
 """
 
-from __future__ import annotations
-
 import re
 from enum import IntEnum
 from typing import NamedTuple

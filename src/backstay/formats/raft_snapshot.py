@@ -19,8 +19,6 @@ leaf. We write only the tree: etcd also writes its watchers and statistics, whic
     /1                              keys of the v2 API: must be empty
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple

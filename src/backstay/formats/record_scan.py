@@ -13,8 +13,6 @@ The caller reads the file and passes the leaves in key order. The survey keeps o
 for each compacted record.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import re

@@ -4,8 +4,6 @@
 the database. So every member and every later backup can show that a person has chosen this data, and what was given up for it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field

@@ -24,8 +24,6 @@
 All u64 numbers are big-endian. Every release of etcd keeps unknown buckets and keys, and so does backstay.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from enum import IntEnum
 

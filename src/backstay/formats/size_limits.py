@@ -1,7 +1,5 @@
 """Limits on the size of decoded JSON values. Values are counted because each takes far more memory than its text."""
 
-from __future__ import annotations
-
 import re
 from itertools import islice
 from typing import Any

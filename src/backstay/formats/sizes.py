@@ -1,7 +1,5 @@
 """Parses a size in bytes in the forms that people type: `1048576`, `512MiB`, `512Mi`, `16 GB`. All options use it."""
 
-from __future__ import annotations
-
 import re
 from fractions import Fraction
 

@@ -1,7 +1,5 @@
 """How a range request sorts its keys, as etcd numbers it. The client and the log of a store use it."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

@@ -8,8 +8,6 @@ acknowledged writes in a power cut, or if somebody put back an older copy of the
     raft snapshot at 1500    database has entries up to 1620    starts
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from backstay.errors import findings

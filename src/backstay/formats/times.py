@@ -22,8 +22,6 @@ A time without an offset is in UTC. `resolve/time_zones.py` rejects such a time 
     before 2026-10-01, before friday      the moment before this day
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo

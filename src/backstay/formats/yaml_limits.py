@@ -1,7 +1,5 @@
 """Checks the size of YAML before it is loaded. Aliases count with everything they repeat: eleven lines can stand for gigabytes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A person accepts a loss once, for all repositories. This decides whether a place that was away has met the same loss. Pure."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from contextlib import suppress

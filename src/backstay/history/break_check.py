@@ -15,8 +15,6 @@ The process may be killed at any point, so a backup is remembered last. The next
 not remember, and the pending fingerprint explains that. Without such an explanation, the host was reverted.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Each host finds the same break at its own turn. Only the first one holds backups, so that a person decides once.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from backstay.errors.findings import Finding

@@ -3,8 +3,6 @@
 The last backup before a break may be the only copy of the lost data. So it is held until a person has decided.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 

@@ -4,8 +4,6 @@ Hosts take turns, so the last backup of each host waits for its proof, and that 
 comparison reaches from before a backup to after it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 from itertools import pairwise, takewhile

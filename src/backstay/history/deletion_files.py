@@ -3,8 +3,6 @@
 STATE/history/<cluster>/<destination>/deletion-<backup>      a line of JSON with the `MassDeletion`, and one with the hashes
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from contextlib import suppress

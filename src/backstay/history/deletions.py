@@ -8,8 +8,6 @@ Controllers replace their own Pods and Jobs. The others are followed too, but on
 elsewhere they come and go. They keep the hold, but not the warning: a finished Job cannot come back.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace

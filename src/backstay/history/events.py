@@ -3,8 +3,6 @@
 Holds and ids are bookkeeping. They stay in the findings, for `-v` and JSON.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field

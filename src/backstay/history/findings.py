@@ -1,7 +1,5 @@
 """The findings about backups that nothing was compared with, for repositories and for plain files."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 It has hashes instead of keys and values, so a host can keep it, and compare a state with a backup that it cannot decrypt.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from array import array

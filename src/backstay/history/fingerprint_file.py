@@ -1,7 +1,5 @@
 """A fingerprint as bytes: one line of JSON, and then its arrays (docs/formats/history.md)."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -3,8 +3,6 @@
 If one is left, it is the right one. If several are left, each has data that the others lack, and only a person can choose.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

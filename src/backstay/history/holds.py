@@ -3,8 +3,6 @@
 Repositories and plain copies differ only in how they store a hold: see `repository_holds` and `backups.plain.holds`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime

@@ -4,8 +4,6 @@ Which keys they are does not matter, so new keys that replace old ones are never
 unnoticed if as many new keys hide it. A fall is only a suspicion: a deleted namespace and a planned clean-up look alike.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 from itertools import pairwise

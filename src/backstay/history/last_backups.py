@@ -7,8 +7,6 @@ The file with the highest number belongs to the newest backup. The others belong
 regular backup before an extra one. Reading them needs no key and no storage, and they survive the loss of etcd's disk.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import logging

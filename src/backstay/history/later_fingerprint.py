@@ -3,8 +3,6 @@
 It equals the fingerprint of the restored state, except for the order of its keys. So a plan needs no record of the backup.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections import Counter

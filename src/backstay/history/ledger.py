@@ -3,8 +3,6 @@
 A ledger answers from what its format records, and stores what the sequence has decided. It calls a backup by its `LastBackup.name`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime

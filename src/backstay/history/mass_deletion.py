@@ -1,7 +1,5 @@
 """Finds the last revision before a mass deletion in the history of a store or of an archive."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from collections import Counter

@@ -7,8 +7,6 @@ Earlier releases, imports and writers that keep no state compare nothing. Their 
 up, except the last one of each signer in each lineage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple

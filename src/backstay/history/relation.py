@@ -4,8 +4,6 @@ Clocks, names, addresses and sizes are no input. Revisions alone prove nothing e
 and an empty cluster counts them up by renewing its Leases.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator

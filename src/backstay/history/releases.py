@@ -1,7 +1,5 @@
 """Decides when a hold for a break ends without a person, and when an uncompared backup may expire, in every kind of place."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 

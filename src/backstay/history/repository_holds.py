@@ -1,7 +1,5 @@
 """Reads the open holds of a repository for the findings of `holds`, without a key."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Applies the rules of `proof` and `chain` to a repository, without a key. All functions raise the errors of the storage."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime

@@ -4,8 +4,6 @@ A recovery on a spare machine begins a lineage in which only newly admitted host
 the keys of those are revoked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from itertools import takewhile

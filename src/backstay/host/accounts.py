@@ -1,7 +1,5 @@
 """The ids of a host's users and groups, from this machine's account database, or from `etc/passwd` and `etc/group` below a root."""
 
-from __future__ import annotations
-
 import contextlib
 import grp
 import pwd

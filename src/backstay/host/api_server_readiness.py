@@ -4,8 +4,6 @@ recover and doctor use this module. The request needs no credentials: on a kubea
 401 or 403 also show that the server runs.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import re

@@ -1,7 +1,5 @@
 """Finds a disk that this host mounts at boot, but that is not mounted now."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.durable.mounts import FSTAB, UNITS, is_mounted, points_of_units, read_mount_table

@@ -11,8 +11,6 @@ This module changes only these lines of the manifest's text, so comments and ord
 manifests that are not guarded.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 

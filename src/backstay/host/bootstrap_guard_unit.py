@@ -16,8 +16,6 @@ A form is used only if the merged settings, read again as systemd and docker rea
 recover uses this module; `bootstrap_guard_manifest` explains the purpose of the guard.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path

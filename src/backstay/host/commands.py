@@ -1,7 +1,5 @@
 """Runs a program of the host, such as systemctl, and writes the call to the diagnostic log."""
 
-from __future__ import annotations
-
 import logging
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """How a container has last ended, as its runtime reports it. A program that crashes at once leaves no other trace."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shutil

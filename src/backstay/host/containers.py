@@ -1,7 +1,5 @@
 """Lists and stops containers with `crictl`. Some hosts do not have it, because kubeadm no longer installs it."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -11,8 +11,6 @@ recover stops them in `STOP_ORDER` and starts them in reverse order. A `Componen
 `member/` inspects and controls it.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ It only asks, and it asks on the kubelet's own socket: so it gets the answers th
 The numbers of the fields are those of `runtime.v1` in k8s.io/cri-api.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Runs the docker of a host. A host below another root than / never gets the docker of this machine."""
 
-from __future__ import annotations
-
 import os
 import shutil
 

@@ -4,8 +4,6 @@ backstay usually runs as root, and any user or pod can call a program `etcd`. So
 and this user can have chosen its content.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import stat

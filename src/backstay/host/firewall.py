@@ -4,8 +4,6 @@ Such a rule does no harm until a connection ends, and no connection from this ho
 understood here may admit the connection, but never counts as dropping it. So the answer errs towards silence.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ A higher layer hides a lower one. Symbolic links are followed inside the image, 
 A program in an unpacked layer runs where it is. A program in a packed layer is copied into memory, so it needs no room on a disk.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

@@ -3,8 +3,6 @@
 REGISTRY/PATH:TAG@DIGEST        everything except the path may be left out
 """
 
-from __future__ import annotations
-
 
 def full_name(name: str) -> str:
     """`name` as containerd stores it: with a registry, and with either a tag or a digest."""

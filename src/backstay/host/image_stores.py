@@ -12,8 +12,6 @@ the digests of its layers (`diff_ids`); a *chain id* is a digest of a layer with
 None of these layouts is a public interface. A store that looks different has no images for us.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import itertools

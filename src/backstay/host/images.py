@@ -4,8 +4,6 @@ A running container does not need its image, so an image can be missing for mont
 deletes images when their disk is nearly full. recover and doctor use this module. It changes nothing, and raises no error.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import posixpath

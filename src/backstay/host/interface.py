@@ -4,8 +4,6 @@ Requests for information never change anything. If the host has no `/proc` or no
 return less information instead of raising an error. Only `member/` uses the actions (`signal`, `UnitControl`, `ContainerControl`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum

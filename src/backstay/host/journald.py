@@ -4,8 +4,6 @@
 2026-12-24T18:30:07+0000 {"level":"fatal"}                       the same line as `read_journal` returns it
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What the kernel knows about an overloaded host. A kernel that does not count something gives 0, or no text."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -3,8 +3,6 @@
 The saved command lines cannot tell that: the timer's service may not read the settings of a process with more capabilities.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

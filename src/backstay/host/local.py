@@ -1,7 +1,5 @@
 """This machine as a `Host`, or for tests and rehearsals a directory that stands for the root of a host."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import shutil

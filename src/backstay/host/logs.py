@@ -1,7 +1,5 @@
 """The end of a log of etcd, the kubelet, k3s or RKE2 as a value, and its lines in a readable form. Pure."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

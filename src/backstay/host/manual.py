@@ -4,8 +4,6 @@ Only the process has the settings of such an etcd, and the process is gone when 
 command line: a `ManualStart` as JSON, in one file for each data directory.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

@@ -4,8 +4,6 @@ The top directory changes its owner last: as long as it belongs to root, no othe
 also gets the label of the old data. Without this label, the container of etcd could not read the tree.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The volume of one pod of a StatefulSet as a `Host`. backstay runs in another pod, which has mounted the same volume."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import StrEnum
 from pathlib import Path, PurePath, PurePosixPath

@@ -4,8 +4,6 @@ A call on a dead NFS mount cannot be interrupted. So each probe has a thread of 
 The deadline limits waiting, not work: a probe that is still reading a large database may finish.
 """
 
-from __future__ import annotations
-
 import contextvars
 import threading
 import time

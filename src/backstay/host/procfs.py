@@ -12,8 +12,6 @@ have a UUID from the API server; systemd replaces its dashes by underscores.
 The kernel returns the table in pieces. If a socket is opened or closed while the table is read, a row may appear twice.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import ipaddress

@@ -5,8 +5,6 @@ OpenRC         sudo rc-service k3s start      Alpine, Gentoo
 init scripts   sudo service k3s start         old hosts without systemd, and containers
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from pathlib import Path
 

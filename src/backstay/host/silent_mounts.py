@@ -4,8 +4,6 @@ A call on such a file system cannot be interrupted. So it runs in a thread of it
 `Host.silent_mounts` keeps the result for the whole command. Only Linux lists its mounts in /proc.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -6,8 +6,6 @@
 If a limit stops etcd while it copies, the copy begins again, and the limit stops it again. recover uses this module.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import yaml

@@ -3,8 +3,6 @@
 A large etcd takes minutes to start and stop, so this module waits until systemd gives up (TimeoutStartSec=, TimeoutStopSec=).
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ botocore has the rules of the `aws` command: profiles, SSO, roles, `credential_p
 It runs in a child process (`botocore_credentials`), because it reads only `os.environ`, and a helper program may hang.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

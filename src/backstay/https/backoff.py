@@ -1,7 +1,5 @@
 """Repeats a request that a busy service has refused, after growing pauses."""
 
-from __future__ import annotations
-
 import logging
 import random
 import re

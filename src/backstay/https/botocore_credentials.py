@@ -1,7 +1,5 @@
 """The child process of `aws_credentials`: prints as JSON the credentials that botocore finds, or why there are none."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """The host names and IP addresses for which a certificate is valid."""
 
-from __future__ import annotations
-
 import contextlib
 from ipaddress import ip_address
 

@@ -4,8 +4,6 @@ An idle `run` and the probes of `doctor` use them, and importing urllib3 would a
 may need a proxy use `request.py` or `pools.py`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import logging

@@ -4,8 +4,6 @@
 credentials, region or endpoint of a cloud begins or ends with such a character.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 OWN_VARIABLE = "_FOR_"

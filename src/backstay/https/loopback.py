@@ -1,7 +1,5 @@
 """Tells whether an address belongs to this host. Backups, keys and tokens may be sent over plain http only to such an address."""
 
-from __future__ import annotations
-
 import ipaddress
 
 

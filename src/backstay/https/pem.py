@@ -5,8 +5,6 @@ refuse such a file without naming it, so every reader of PEM files for a connect
 text around the blocks. A file may hold a certificate and its key.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re

@@ -4,8 +4,6 @@ The names of these variables may be in upper or lower case. Requests to this hos
 role, never go through a proxy, because the proxy could read the token.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import socket

@@ -1,7 +1,5 @@
 """One request and its answer: bounded in time and size, without redirects, through the proxy that the environment names."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Mapping

@@ -6,8 +6,6 @@ verifies it with the given certificate. It only forwards bytes. Another user of 
 but has no credentials for the server.
 """
 
-from __future__ import annotations
-
 import contextlib
 import selectors
 import socket

@@ -5,8 +5,6 @@ to sign   = "AWS4-HMAC-SHA256", time, date/region/service/aws4_request, SHA-256 
 canonical = method, path, query, headers (lower case, sorted), their names, SHA-256 of the body
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Groups kinds of objects as people learn them: workloads, services, configuration, storage, and so on."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 from backstay.kube.values import Identity

@@ -1,7 +1,5 @@
 """Tells clusters apart by the uid of their namespace kube-system, which nobody can delete."""
 
-from __future__ import annotations
-
 from backstay.kube.objects import Objects
 from backstay.kube.safe_access import text
 

@@ -12,8 +12,6 @@ schema, the subresources and the columns are each either at the top level or in 
     spec.version                                            not printed; names the only version if spec.versions is empty
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, TypeGuard
 

@@ -1,7 +1,5 @@
 """The disk that a PersistentVolume stands for. The name of a volume says nothing about it: anybody can use that name again."""
 
-from __future__ import annotations
-
 import json
 import posixpath
 

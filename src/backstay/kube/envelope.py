@@ -12,8 +12,6 @@ d9 d9 f7                     CBOR (gate CBORServingAndStorage)
 6b 38 73 00  0a 09 0a 02 76 31 12 03 50 6f 64  12 02 0a 00  1a 00 22 00       v1 Pod with empty metadata
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 from typing import NamedTuple

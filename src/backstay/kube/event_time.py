@@ -1,7 +1,5 @@
 """The time of a Kubernetes Event."""
 
-from __future__ import annotations
-
 from backstay.kube.safe_access import text
 from backstay.kube.values import JsonObject
 

@@ -1,7 +1,5 @@
 """The objects that a user leaves out with --exclude."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.kube.values import Identity

@@ -3,8 +3,6 @@
 Nothing can take a deletion back, so such an object counts as lost. `kube lost`, `kube restore` and the console use these words.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.kube.compare.sets import Change, ObjectChange

@@ -1,7 +1,5 @@
 """Recognizes objects that Argo CD or Flux keep equal to a git repository."""
 
-from __future__ import annotations
-
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import JsonObject
 

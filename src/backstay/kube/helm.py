@@ -1,7 +1,5 @@
 """Helm's releases in a cluster. Helm keeps one record for each revision of a release, as a Secret or a ConfigMap."""
 
-from __future__ import annotations
-
 import base64
 import zlib
 from typing import NamedTuple

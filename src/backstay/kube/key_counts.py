@@ -7,8 +7,6 @@ The keys of one directory follow each other, so a path is split into its nodes o
 value is read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol

@@ -8,8 +8,6 @@ has a dot, it is an API group: custom groups must have a dot, and no built-in di
 The prefix is the API server's `--etcd-prefix`: usually `/registry`; on OpenShift `/kubernetes.io` and `/openshift.io`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from backstay.kube.resources import Resource, Resources

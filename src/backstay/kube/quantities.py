@@ -6,8 +6,6 @@ The text comes from a file that anyone may have written, so exponents and digits
 compared as text.
 """
 
-from __future__ import annotations
-
 import re
 from fractions import Fraction
 from typing import Any

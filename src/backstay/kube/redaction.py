@@ -7,8 +7,6 @@ redacted too, and so is every annotation that contains a value of the Secret in 
 whose etcd key is that of a Secret counts as a Secret, even if its `kind` is different.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Any

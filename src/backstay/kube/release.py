@@ -5,8 +5,6 @@
 Only the minor release matters: patch releases neither add fields nor change how they are printed.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The grammar is kubectl's: either types and then names, or words TYPE/NAME, or wh
 unless the user chooses another namespace, or all namespaces. If nothing is found, this module also writes the hint on stderr.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Callable, Iterator, Sequence, Set
 from typing import TYPE_CHECKING, NamedTuple

@@ -9,8 +9,6 @@
 Short names are kubectl's. The API version of a stored object is never part of its key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

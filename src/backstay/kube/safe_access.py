@@ -1,7 +1,5 @@
 """Reads parts of objects that anyone may have written: a part of the wrong type counts as missing."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -6,8 +6,6 @@ Each match is a path and the value at it. Objects are searched as given: callers
 these values first.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -8,8 +8,6 @@ JSON. If the searched text could be one of these, the sieve rejects fewer values
     8080                may be a number, so everything passes
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import re

@@ -4,8 +4,6 @@ Tools keep copies of whole objects in annotations, each in its own notation. So 
 compared: without quotes, backslashes, spaces and line breaks. This may find a value where there is none, but hardly misses one.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import contextlib

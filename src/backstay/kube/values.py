@@ -3,8 +3,6 @@
 Above the decoder, objects are always plain JSON values, as the API server prints them.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Any, NamedTuple
 

@@ -5,8 +5,6 @@ So it comes back in the form that Kubernetes calls pre-provisioned: it names a V
 snapshot on the storage by its handle.
 """
 
-from __future__ import annotations
-
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 

@@ -1,7 +1,5 @@
 """The learner's current lab: its texts, its directory, the attempt, and an inspection of what runs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from backstay import errors

@@ -7,8 +7,6 @@ labs/exam/words.toml            the text on the screen: story, question, hints, 
           wrong-turns.toml      mistakes that learners have made, and what the judge must answer
 """
 
-from __future__ import annotations
-
 import functools
 import importlib
 import tomllib

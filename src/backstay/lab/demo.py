@@ -4,8 +4,6 @@ It is the control plane of the labs, in a temporary directory: `backstay serve` 
 has no network of its own, so that a browser can reach the console. The labs' fence keeps its commands from every other server.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -3,8 +3,6 @@
 The judge checks the state of the lab, never the typed commands, so learners may use any tool.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

@@ -3,8 +3,6 @@
 The commands of `backstay lab` and the module `reference_solutions` use this module. Only one lab runs at a time.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Mapping

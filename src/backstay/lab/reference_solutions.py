@@ -4,8 +4,6 @@
 judges the lab again.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -3,8 +3,6 @@
 The shell does not inherit `KUBECONFIG`, `ETCDCTL_*`, `BACKSTAY_*` or cloud credentials.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Reads snapshots and data directories for the judge, whichever tool wrote them. Reading changes no file."""
 
-from __future__ import annotations
-
 import hashlib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """When the runs of a host restart their archive with an extra backup. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """How much room scheduled backups need on their disk. The archive and extra backups must leave it to them. Pure."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from datetime import datetime, timedelta

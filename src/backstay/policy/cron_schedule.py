@@ -6,8 +6,6 @@ Twice a year the clocks of many zones change, and a schedule still starts once f
     02:30 exists twice      the backup starts at the first one; a schedule for every hour starts at both
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta, tzinfo

@@ -1,7 +1,5 @@
 """Which deletions get an extra backup, and which a notice. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 

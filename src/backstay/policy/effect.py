@@ -1,7 +1,5 @@
 """Describes a tier by its effect: when backups start, how many there are in a day, and how many stay. Pure."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from backstay.policy.retention.periods import Period

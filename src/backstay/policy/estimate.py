@@ -12,8 +12,6 @@ other versions that the source still held), X (leases, users, members) and M (th
 The estimate assumes that the measured interval is a usual one and that the cluster does not grow.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 from datetime import timedelta

@@ -20,8 +20,6 @@ only if another of its own backups of the same cluster stays. The caller passes 
 each backup is good and which cluster it belongs to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from enum import Enum

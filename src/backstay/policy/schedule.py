@@ -16,8 +16,6 @@ for the schedule. Runs from the future are ignored, because clocks can step.
 `Timing` holds values that no tier promises. A demonstration scales them together with its tier.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -5,8 +5,6 @@ is readable without backstay, so that nobody depends on one format. `config.obje
 `agent` checks the places that hold a good backup now.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

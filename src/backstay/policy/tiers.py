@@ -5,8 +5,6 @@ lost (RPO). `schedule` computes the starting times of a tier, and `retention` us
 Other modules measure whether the promise is kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, timedelta, tzinfo

@@ -4,8 +4,6 @@ The points that have waited longest come first. A round is large enough that all
 a longer pause, the round is larger. New points also make it larger, so the promise holds while a repository grows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 

@@ -4,8 +4,6 @@ The answer to a question covers the data that the plan has shown. A colleague ma
 directory back: then the plan would replace data that nobody has looked at.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the journals of this host say about earlier recoveries. They still tell that if the recovered data is lost too."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

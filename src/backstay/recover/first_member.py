@@ -8,8 +8,6 @@ It is an election in which people carry the votes: a host that stands by for ano
 Pure, and the only place that decides: `recover` and the model in `tests/model/bootstrap_orders.py` call the same functions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 

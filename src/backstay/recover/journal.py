@@ -22,8 +22,6 @@ A last line without a line break is ignored: the power failed while it was writt
 the newest one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from pathlib import Path

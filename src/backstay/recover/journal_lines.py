@@ -1,7 +1,5 @@
 """Reads and appends the lines of a journal. `journal` gets plans from them, `votes` gets votes, and `doctor` its repairs."""
 
-from __future__ import annotations
-
 import json
 import logging
 import os

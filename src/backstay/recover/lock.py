@@ -3,8 +3,6 @@
 The kernel ends a lock with its process, so nobody ever has to break one.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

@@ -4,8 +4,6 @@ etcd writes each entry to its log before it answers. So nothing is missing if th
 if that entry really is the last one. People delete and truncate `.wal` files to free space, so the end itself must be proven.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from backstay.formats import raft_snapshot, schema

@@ -3,8 +3,6 @@
 No backup is read, so this needs no key and no storage.
 """
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress

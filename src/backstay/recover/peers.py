@@ -3,8 +3,6 @@
 `doctor` and `recover` both look at other hosts this way. Changes nothing and raises nothing.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor

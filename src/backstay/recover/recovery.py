@@ -5,8 +5,6 @@ journal of an earlier plan is unfinished. A host that stands by is waiting for i
 were moved aside.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace

@@ -4,8 +4,6 @@ The etcd of the member then ends by itself, and never serves again on its old da
 Called by the command line. If the member runs on this host, its removal is the first step of a stand-by plan.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ If one host went back alone, its etcd would serve old data beside the new cluste
 A rollback gives up the writes since its recovery. If these span more than a day, a person has to type the name of a member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta

@@ -3,8 +3,6 @@
 The keys go into the file that will be in force afterwards, before the rollback begins. So an interrupted one needs no backup.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -6,8 +6,6 @@ cluster can start in two states: `--resume` starts it with its present data, and
 that recovery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

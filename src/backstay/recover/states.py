@@ -4,8 +4,6 @@ A plan to stand by begins as STOPPING, and every other plan as RUNNING. The step
 its state. A process that is killed leaves the state as it was, and the next one repeats the step that was not done.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from enum import Enum, StrEnum, auto
 from typing import Any

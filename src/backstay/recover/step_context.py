@@ -1,7 +1,5 @@
 """The tools of a step. A step is a function that returns a result for later steps, and the same result if it runs again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path

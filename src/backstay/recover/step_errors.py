@@ -1,7 +1,5 @@
 """Records a failed step in the journal, and adds to its error how the recovery can go on. A step itself names only the remedy."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 Called by `recovery`, which carries out all plans in the same way. `journal` reads the plans from disk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any

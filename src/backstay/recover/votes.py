@@ -4,8 +4,6 @@
 line. So the vote survives a kill and a reboot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Shows the progress of a recovery that another process of this host carries out, as after a lost terminal."""
 
-from __future__ import annotations
-
 import math
 
 from backstay.durable import Disk

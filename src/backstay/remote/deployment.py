@@ -4,8 +4,6 @@ A host creates its key itself. The administrator's machine signs the new list of
 stores that list. So no key travels, and only the hosts need access to the storages. Every step can be repeated.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """`doctor --hosts`: each host examines itself. The verdict on their members, and a walk over their causes, give one answer."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The hosts of --hosts. Access, versions and clocks are checked before anything else."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager

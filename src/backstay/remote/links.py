@@ -1,7 +1,5 @@
 """Finds the connections between the hosts that a firewall blocks. `cluster.port_probe` has the rule. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path

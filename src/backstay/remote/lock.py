@@ -6,8 +6,6 @@
 The kernel ends both locks with their process, so nobody ever has to break one.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

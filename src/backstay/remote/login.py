@@ -1,7 +1,5 @@
 """The credentials that an administrator passes on to a host. Each host has its own certificates and endpoints."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 

@@ -3,8 +3,6 @@
 A repair may contain private keys, so only its description leaves the host. Before its turn, the host plans again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -10,8 +10,6 @@ Both sides have the same version, so these lines are not a stable format. Names 
 command line. If the caller disappears, the running call is finished, and no other one begins.
 """
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import json

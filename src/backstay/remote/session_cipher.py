@@ -4,8 +4,6 @@ ssh protects them on the network, but not from sudo: with `log_input` or `log_ou
 both ends make an X25519 key that exists only in their memory, and exchange the public halves. ssh has authenticated the host.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

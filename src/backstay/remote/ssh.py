@@ -4,8 +4,6 @@ ssh uses the configuration, the agent and the known hosts of the user. The remot
 reaches a shell.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

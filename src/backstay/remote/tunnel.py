@@ -8,8 +8,6 @@ The caller replaces NAME, which is the receiver, by the sender. It only copies b
 to end, and no host opens a port to the network.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import secrets

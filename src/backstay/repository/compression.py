@@ -1,7 +1,5 @@
 """zstd with a limit: `unpack` never returns more bytes than the caller allows."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterable, Iterator
 from compression import zstd

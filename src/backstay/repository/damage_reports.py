@@ -8,8 +8,6 @@ A restore has no signing key, so reports are not signed, and prove nothing. A fa
 relies on `is_damaged`, which reads the file itself.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import logging

@@ -1,7 +1,5 @@
 """`backstay.json` describes a repository. The root key signs it; it is written once, and everybody can read it."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from enum import Enum
 

@@ -4,8 +4,6 @@ In format 2, an unknown field is ignored. What a reader must understand is named
 In format 1, any unknown field may demand something that this release does not do, so it is refused.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta

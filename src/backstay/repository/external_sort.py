@@ -5,8 +5,6 @@ The temporary file has no name, and its frames are sealed with a key that is nev
 in clear text.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path

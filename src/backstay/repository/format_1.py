@@ -4,8 +4,6 @@ Format 1 encodes these facts in salts, IDs, message text and fields that have an
 the named fields of format 2, which all other code uses. New documents are always written in format 2.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

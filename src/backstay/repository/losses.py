@@ -1,7 +1,5 @@
 """What a repository has lost for good. `notes.write_offs` stores it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from typing import NamedTuple

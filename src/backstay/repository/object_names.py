@@ -8,8 +8,6 @@ runs/5d1c9f3a77e2b014/log/0000/01/23/000000076b05a3c1-<sha256>      the 7th batc
 manifests/5d1c9f3a77e2b014/0000000000000001
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """Keeps the content of corrupt objects that `repair` and `copy --switch` replace."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

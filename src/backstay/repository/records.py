@@ -3,8 +3,6 @@
 The value is stored as etcd wrote it, and never decoded and encoded again. So a restore returns exactly the same bytes.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable
 from typing import NamedTuple

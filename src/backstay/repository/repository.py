@@ -4,8 +4,6 @@
 `catalogue` and `points.reader` read the backups.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ So a new optional field is one line: an attribute with a default. The name of an
 Journals use `text.typed_json` instead: they refuse what they do not know, and have no limits, because no other host writes them.
 """
 
-from __future__ import annotations
-
 import inspect
 import typing
 from collections.abc import Callable

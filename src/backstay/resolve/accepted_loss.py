@@ -3,8 +3,6 @@
 STATE/clusters/<cluster>/accepted-losses      for the places that are away; each repository that answers has them too
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from contextlib import suppress

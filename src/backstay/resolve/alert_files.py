@@ -1,7 +1,5 @@
 """Moves the secret alert receivers of a backstay.toml into files that only their owner can read."""
 
-from __future__ import annotations
-
 import itertools
 import os
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Opens the places that an everyday command works on: the one that the user has named, or else all of backstay.toml."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Tells the user of a repository about breaks and extra backups, after which the newest backup may be the wrong one."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Sequence
 

@@ -6,8 +6,6 @@ Such an address looks like that of a repository, so only the storage can tell wh
 this name exists, and no repository is below it. Credentials and parameters are the same as for a repository.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress

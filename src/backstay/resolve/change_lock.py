@@ -5,8 +5,6 @@ exclusively while it copies the last changes and edits backstay.toml. A command 
 checks for the forwarding note after its change instead. Scheduled runs use the run lock.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Callable, Iterator

@@ -11,8 +11,6 @@ host. If this host has none, etcdctl's default address is used if a server liste
 was started manually.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The keys of the repositories in backstay.toml: those that a further repository gets, and whether `identity` fits."""
 
-from __future__ import annotations
-
 import os
 import socket
 from collections.abc import Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@ creates the options of the client from these settings. Names and meanings are th
 ignored, and an empty variable counts as unset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from types import MappingProxyType

@@ -3,8 +3,6 @@
 Any copy may have paused, been away, or been added late. So the order in backstay.toml decides only between equal states.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Reads the keys for values that are encrypted at rest, from the files and the socket that the user names."""
 
-from __future__ import annotations
-
 import errno
 from collections.abc import Sequence
 from pathlib import Path

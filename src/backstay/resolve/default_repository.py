@@ -4,8 +4,6 @@ backstay verify                                 the first repository that has th
 backstay kube diff 5d1c9f3a77e2b014-12 a.db     the repository that has the backup with this id
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

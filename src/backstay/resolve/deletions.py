@@ -1,7 +1,5 @@
 """The deleted namespaces and definitions of a cluster in backstay.toml, up to its running etcd. This needs no key."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Sequence
 from dataclasses import replace

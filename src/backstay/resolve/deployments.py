@@ -1,7 +1,5 @@
 """The `Deployment` of a cluster of backstay.toml, from which `deploy` makes manifests and units."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path, PurePosixPath

@@ -1,7 +1,5 @@
 """Creates an object for each copy of a cluster that backstay.toml lists. Every backup gets its settings from here."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Callable, Iterator, Sequence

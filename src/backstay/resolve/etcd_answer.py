@@ -1,7 +1,5 @@
 """The question of every run: does etcd serve this host, and if not, does any member serve at all?"""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The etcd program for a command that drills."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The rules are in `backstay.backups.folder`. They are imported only for a directory, because most sources are files.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from pathlib import Path

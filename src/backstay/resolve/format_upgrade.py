@@ -4,8 +4,6 @@ The switch is one new trust document. So it happens wholly or not at all, replac
 release reads the trust documents before anything else, so a release that does not support the format stops there.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Many callers open a repository silently, or in a worker thread, so the report go
 command line sets that function with `report_to`. The library and the console use `Repository.forwarding` instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Hints for a repository that does not open: a disk that is not mounted, a mistyped path, a wrong key, another user's key."""
 
-from __future__ import annotations
-
 import difflib
 import os
 import pwd

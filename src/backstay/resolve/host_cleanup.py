@@ -1,7 +1,5 @@
 """Removes what must not stay on a host: plain data of killed commands, and the expired files of `kube restore`."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Collects what is needed to open a snapshot or a data directory: the identities, and the directory of the write-ahead log."""
 
-from __future__ import annotations
-
 import contextlib
 import stat
 from collections.abc import Mapping, Sequence

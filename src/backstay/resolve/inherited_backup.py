@@ -4,8 +4,6 @@ A new host remembers no backup, so it would see no break, and the last backup of
 kit is at hand only during `admit`, so these backups are read then.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reads a secret key from wherever a shell can offer it: a file, a pipe, or standard input. Nothing is written to a disk."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

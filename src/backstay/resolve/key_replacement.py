@@ -3,8 +3,6 @@
 The new keys are saved before any repository knows them. A repetition finds them in the same directory, and finishes the work.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

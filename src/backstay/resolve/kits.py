@@ -3,8 +3,6 @@
 All repositories of a set-up have one kit. Up to 0.9.0, each had its own, in a file recovery-NAME.txt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The EncryptionConfigurations that need no option: that of this host's API server, and those in the backups of a repository."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import suppress

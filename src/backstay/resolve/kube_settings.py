@@ -1,7 +1,5 @@
 """The settings with which the Kubernetes objects of a source are opened: its revision, its keys and its release."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace

@@ -4,8 +4,6 @@ STATE/kube-restore/etcd-<time>.db.age
 /dev/shm/backstay-<uid>/history.key       in memory: after a restart of the host, nobody can read the snapshots
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A backup that a person asks for, with `backup`, `repair` or `archive`: which settings of backstay.toml hold for it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Decides whether a command means an etcd that was started by hand, and saves the command line of one that is backed up."""
 
-from __future__ import annotations
-
 import logging
 import os
 import socket

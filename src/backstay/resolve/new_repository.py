@@ -1,7 +1,5 @@
 """Creates repositories with their directories and keys, for `backstay init` and `backstay config init`."""
 
-from __future__ import annotations
-
 import os
 import random
 import socket

@@ -1,7 +1,5 @@
 """Finds a backup in a plain copy that is newer than the best state of the repositories. No command turns to it by itself."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import NamedTuple
 

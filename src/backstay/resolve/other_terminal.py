@@ -1,7 +1,5 @@
 """The shell of a person who copies a command from an alert or from the console, and has neither our user nor our directory."""
 
-from __future__ import annotations
-
 import os
 import shutil
 

@@ -3,8 +3,6 @@
 kubespray and OpenShift name the certificates of a host after that host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path

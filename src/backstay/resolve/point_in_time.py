@@ -4,8 +4,6 @@ A backup of 14:00 holds every change since etcd's last compaction. The Leases in
 snapshot file and a data directory have such a history too. Commands and the console open objects with this module.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress

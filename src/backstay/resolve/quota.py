@@ -4,8 +4,6 @@ No key of etcd has it. A running etcd reports it. For other sources, it is in th
 this host, in the manifest or the unit that starts etcd.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Saves the changes since the timer's last run, for a command that needs them or that is about to compact them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cache

@@ -1,7 +1,5 @@
 """The changes that no backup has: the history in the running etcd, which the API server compacts every five minutes."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack

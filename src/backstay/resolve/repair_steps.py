@@ -1,7 +1,5 @@
 """The steps of `backstay repair`, which carry out the plan of `repository_repair`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

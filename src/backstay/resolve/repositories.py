@@ -5,8 +5,6 @@ the recipients of the repository decrypt it; their credentials come from the env
 `BACKSTAY_STATE_DIR` is the state directory; the default is /var/lib/backstay for root, and a directory in the home for other users.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress

@@ -1,7 +1,5 @@
 """Plans and commits the change of a repository's location in backstay.toml. `repository_switch` copies the backups first."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, replace
 from pathlib import Path, PurePosixPath

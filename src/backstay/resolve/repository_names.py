@@ -4,8 +4,6 @@ A text with a slash or a scheme is a location. Any other text is first looked up
 directory or file. If neither exists, the error suggests the nearest name.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Plans the repair of a repository that may be too damaged to open, with everything that this host knows about it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace

@@ -9,8 +9,6 @@
 The backups at the source are never modified. If the command is killed at any step, running it again finishes the move.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The job of `restore`: chooses a state of a repository and writes it, or copies a snapshot file. `cli` only shows the result."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The retention policy that backstay.toml gives a repository, and the backups that its other repositories have too."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Asks the running etcd whether it can still have the history of this host's last backups. If not, a backup is due at once."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The credentials that `deploy systemd` has saved for the units. Commands need them too, because sudo passes on no variables."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Iterable, Mapping, Sequence

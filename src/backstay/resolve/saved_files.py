@@ -1,7 +1,5 @@
 """Reads the control-plane files in the configured repositories, so that `doctor` can restore files that a host has lost."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Generator, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks that the last states of deletions are still there. Any host may have deleted or written off a backup since."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The directory in which backstay saves the new private keys and secret files that belong to a backstay.toml."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.durable import LocalDisk, translated, write_durable

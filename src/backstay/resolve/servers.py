@@ -2,8 +2,6 @@
 Only the command line calls this module.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Restores a snapshot file into data directories: the job of `snapshot restore`, and of `restore` with a file or a folder."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 from pathlib import Path

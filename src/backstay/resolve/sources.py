@@ -14,8 +14,6 @@ directory without `backstay.json` has the same name as a repository in the confi
 configuration, the id of a backup or `latest` is enough (`copy_choice.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

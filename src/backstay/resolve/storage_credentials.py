@@ -1,7 +1,5 @@
 """Tells apart the credentials of two storages, if a shell has only those of one: for a copy, and for a new repository."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

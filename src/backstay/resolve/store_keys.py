@@ -1,7 +1,5 @@
 """Reads the keys of an encrypted store from a file: the store's own key file, or an EncryptionConfiguration of kube-apiserver."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from pathlib import Path

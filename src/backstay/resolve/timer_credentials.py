@@ -1,7 +1,5 @@
 """Hands the credentials with which `config init` and `config add` have reached the storages over to the timer."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import replace

@@ -5,8 +5,6 @@ The one exception is a file that `config init` has written and nobody has edited
 then deploy with that of the host, so the first `deploy` has the last word.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Mapping

@@ -7,8 +7,6 @@ The parent holds the other end of this process's standard input. The kernel clos
 `runtime.child_processes` builds the commands.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

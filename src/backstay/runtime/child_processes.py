@@ -5,8 +5,6 @@ Every child process uses `environment_for`, except the user's own programs, such
 SECURITY.md lists them.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

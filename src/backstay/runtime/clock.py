@@ -1,7 +1,5 @@
 """Clocks as parameters: code gets a `Clock` instead of reading the system's time, so that tests can set the time."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Base classes for objects that must be closed, so that they can be used in `with` and `async with` blocks."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from types import TracebackType
 from typing import Self

@@ -5,8 +5,6 @@ A database behind a missing permission, on a failing disk or on a dead mount wou
 on that. Where "no" is harmless, use `os.path`.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

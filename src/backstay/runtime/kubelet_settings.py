@@ -3,8 +3,6 @@
 A flag overrides the configuration, and a later file an earlier one. A file that cannot be read counts as empty.
 """
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import os

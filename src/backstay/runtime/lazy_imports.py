@@ -7,8 +7,6 @@ A module in the package must not have one of these names itself. Otherwise, when
 the module.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Mapping
 from importlib import import_module

@@ -7,8 +7,6 @@ sandbox, every user has root's places below that directory, and there is no defa
 configuration and state.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from pathlib import Path

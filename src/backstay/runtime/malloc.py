@@ -3,8 +3,6 @@
 By default, glibc returns it too early in a busy server, which needs it again at once, and too late after a backup.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 KEPT_BYTES = 16 << 20

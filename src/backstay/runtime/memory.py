@@ -1,7 +1,5 @@
 """How much memory this process can still get, and whom the kernel kills first when there is none."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

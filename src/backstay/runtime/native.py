@@ -7,8 +7,6 @@
 Everything in the extension also exists in Python. `BACKSTAY_NATIVE=0` turns the extension off.
 """
 
-from __future__ import annotations
-
 import importlib
 import os
 from typing import TYPE_CHECKING

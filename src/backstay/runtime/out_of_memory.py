@@ -1,7 +1,5 @@
 """The error for a process that runs out of memory. It names the used memory and the limit."""
 
-from __future__ import annotations
-
 import errno
 import resource
 from pathlib import Path

@@ -8,8 +8,6 @@ use, and only `__init__` is compiled; the classes behave the same.
 Restrictions: no base class that is a dataclass, no `ClassVar`, and every field must be a positional argument of `__init__`.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Mapping, Sequence
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """The exceptions by which signals end a command, so that every `with` and `finally` cleans up."""
 
-from __future__ import annotations
-
 import signal
 from types import FrameType
 

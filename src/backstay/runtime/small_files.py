@@ -1,7 +1,5 @@
 """Reads the small files that users name: configurations, keys, certificates and tokens. A large file is refused at once."""
 
-from __future__ import annotations
-
 import errno
 from pathlib import Path
 

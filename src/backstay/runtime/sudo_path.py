@@ -3,8 +3,6 @@
 sudo replaces PATH with its `secure_path`. RHEL and its rebuilds leave /usr/local/bin out of that, where pipx, k0s and k3s install.
 """
 
-from __future__ import annotations
-
 import os
 import re
 

@@ -1,7 +1,5 @@
 """Waiting with a deadline. A loop that polls through this module can neither wait forever nor forget to pause."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from backstay.runtime.clock import Clock

@@ -5,8 +5,6 @@ for this run. Its thread continues, but does not delay the end of the process. T
 atomic.
 """
 
-from __future__ import annotations
-
 import logging
 import operator
 import queue

@@ -1,7 +1,5 @@
 """The version that clients see: backstay behaves like this release of etcd."""
 
-from __future__ import annotations
-
 from typing import Final
 
 VERSION: Final = "3.7.3"

@@ -1,7 +1,5 @@
 """The event loop of a server. It tells when it has nothing to do, so that another thread may use the store meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 from collections.abc import Callable, Coroutine

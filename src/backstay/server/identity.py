@@ -1,7 +1,5 @@
 """The ids in the header of every response."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.text.values import ClusterId, MemberId

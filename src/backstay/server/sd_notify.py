@@ -1,7 +1,5 @@
 """Notifies systemd that a service is ready, reloads or stops, with a datagram to its socket."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import time

@@ -1,7 +1,5 @@
 """Shuts a server down once. A later call can only shorten the time that the shutdown may take."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any

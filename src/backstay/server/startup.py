@@ -6,8 +6,6 @@ The sockets come first, so that no store is created for a server that cannot lis
 which is also the store's thread. `open_server` may be called before the loop runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path

@@ -4,8 +4,6 @@ handler -- inbox --+-- frontend: the native wire, or grpcio --+-- clients
                    +-- HTTP/1.1 ------------------------------+
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

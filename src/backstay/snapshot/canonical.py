@@ -8,8 +8,6 @@ produce. Pages 0 and 1, the meta pages, are built last. So `pages_sha256` hashes
     sha256 = file.finish(built)
 """
 
-from __future__ import annotations
-
 import hashlib
 import mmap
 import os

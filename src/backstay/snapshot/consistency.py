@@ -4,8 +4,6 @@
 findings. The inspection itself already reports damaged pages, records and entries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from backstay.errors import findings

@@ -4,8 +4,6 @@
 Elements that cannot be decoded become findings, even if etcd would ignore them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@
 computes this HASH while it reads the elements.
 """
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from types import TracebackType

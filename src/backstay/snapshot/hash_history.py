@@ -3,8 +3,6 @@
 docs/formats/etcd-history.md describes the file.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 from collections.abc import Callable, Mapping

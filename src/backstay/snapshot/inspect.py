@@ -7,8 +7,6 @@ meanwhile. HashKV depends on the newest record of each key, so HashKV needs a se
 The inspection of a damaged file succeeds, and lists the damage.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The result of reading a store once: counts, hashes, contents, and all findings."""
 
-from __future__ import annotations
-
 from dataclasses import field
 from enum import Enum
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Reads the list of members from a data directory's raft snapshot and log."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path

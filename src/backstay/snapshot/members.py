@@ -1,7 +1,5 @@
 """Reads the list of members in a store."""
 
-from __future__ import annotations
-
 from backstay.formats import schema
 from backstay.formats.membership import Member, decode_member_key
 from backstay.snapshot.contents import Contents

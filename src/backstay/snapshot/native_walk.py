@@ -3,8 +3,6 @@
 It reports no findings. If something is unusual it returns None, and `walk` reads the store.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

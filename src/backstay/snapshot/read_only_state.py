@@ -6,8 +6,6 @@ A view shows the last leases, users and alarms of the backup, because their hist
 not be older than the newest compaction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import takewhile
 from typing import BinaryIO, cast

@@ -4,8 +4,6 @@
 written to disk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.errors import FormatError

@@ -1,7 +1,5 @@
 """Writes a snapshot of an older revision in the history of a store."""
 
-from __future__ import annotations
-
 from itertools import takewhile
 from pathlib import Path
 

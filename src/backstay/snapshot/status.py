@@ -4,8 +4,6 @@ The releases count TOTAL KEYS differently: up to 3.5, it is the number of elemen
 existing keys. The VERSION exists since 3.6.
 """
 
-from __future__ import annotations
-
 import re
 
 from backstay.errors.findings import Finding, Severity

@@ -11,8 +11,6 @@ The next level, `drilled`, needs a server and is not part of this module. All ch
 ones fail, so that the report is complete. The level reached is the level below the lowest failed check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import IntEnum
 

@@ -5,8 +5,6 @@ far, and only records that nobody can read are left out. But if real etcd has al
 rises to that put. No key or value changes in either case.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 `native_walk` is faster on files in which nothing is unusual.
 """
 
-from __future__ import annotations
-
 import mmap
 from collections.abc import Iterator
 

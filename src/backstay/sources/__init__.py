@@ -8,8 +8,6 @@ This package never writes to a source, and does not interpret values as Kubernet
             print(entry.key, entry.mod_revision)
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from backstay.runtime.lazy_imports import lazy_names

@@ -4,8 +4,6 @@ A snapshot is not read from beginning to end, so it is downloaded as a whole, an
 `resolve.buckets` finds such files by their addresses.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

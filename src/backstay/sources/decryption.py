@@ -1,7 +1,5 @@
 """Decrypts the values of a source, if `backstay serve` has stored them encrypted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from backstay.errors.findings import Finding

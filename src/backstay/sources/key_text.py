@@ -5,8 +5,6 @@ b"/app/\\x00\\xff"                 /app/\\x00\\xff
 b"a\\\\b"                          a\\\\b
 """
 
-from __future__ import annotations
-
 import re
 
 _ROW_BYTES = 16

@@ -4,8 +4,6 @@
 some of the keys: `live_access.py` finds out which.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator, Sequence
 from functools import cached_property, partial

@@ -4,8 +4,6 @@ etcd refuses a request for all keys if the user may read only some of them. But 
 permissions of these roles.
 """
 
-from __future__ import annotations
-
 import json
 
 from backstay.errors.findings import Finding, Severity, declare

@@ -9,8 +9,6 @@ a row without an event between them, and checks the answers of those releases ag
 `etcd grpc-proxy` never answers, so a long silence is checked against the keys too.
 """
 
-from __future__ import annotations
-
 import _thread
 import math
 import time

@@ -1,7 +1,5 @@
 """Asks each member of a running etcd for its state. The console shows the answers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ checked in the tree by its revision, newest first. The search takes a tenth of a
 several times as long.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from backstay.formats import hashkv, mvcc, protowire

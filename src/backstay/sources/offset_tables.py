@@ -3,8 +3,6 @@
 A store of 8 GiB has millions of keys. `NativeLocations` takes a tenth of the memory of its Python twin, `PlainLocations`.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 from bisect import bisect_left

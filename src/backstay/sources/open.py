@@ -4,8 +4,6 @@
 must provide a client; gRPC is loaded only in this case.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Checks the bytes of values, so that a source need not decode values that cannot match a search."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -7,8 +7,6 @@ read after the pass, and only for keys that still exist.
     0a 05 "/a/b1"  10 02  18 07  20 03  2a 85 01 ...       key, create 2, mod 7, version 3, a value of 133 bytes
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Callable, Iterator

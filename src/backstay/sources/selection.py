@@ -9,8 +9,6 @@ A pattern must match the whole key. Sources read only keys below `prefix`, so a 
 to read.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Callable, Iterable

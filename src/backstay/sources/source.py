@@ -4,8 +4,6 @@
 same rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from types import TracebackType
 from typing import NamedTuple, Protocol, Self

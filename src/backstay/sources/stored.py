@@ -3,8 +3,6 @@
 `open.py` creates it. Values are decoded only when they are returned; everything else uses positions (`record_offsets`).
 """
 
-from __future__ import annotations
-
 import itertools
 from array import array
 from bisect import bisect_left

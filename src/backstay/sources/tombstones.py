@@ -1,7 +1,5 @@
 """Lists the deleted keys whose tombstones are still in the source. etcd removes a tombstone at the next compaction."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.sources.selection import Selection

@@ -4,8 +4,6 @@ Newer records are in memory (`state`). Pages that the base refers to never chang
 `FormatError` if it is damaged.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

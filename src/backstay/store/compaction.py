@@ -1,7 +1,5 @@
 """Selects the records of a database that remain after a compaction. `KeyIndex.compact` follows the same rule for whole keys."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain
 

@@ -1,7 +1,5 @@
 """Detects a database that does not belong to the log beside it, before entries of that log are applied to it."""
 
-from __future__ import annotations
-
 from backstay.errors import FormatError
 from backstay.formats import wal
 from backstay.formats.raft import EntryType

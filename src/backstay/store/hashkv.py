@@ -5,8 +5,6 @@ pieces, with pauses in which the store serves its clients. `formats/hashkv.py` d
 unusual records.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable
 from functools import partial

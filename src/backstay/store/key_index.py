@@ -13,8 +13,6 @@ Most keys of a big store have only one record. Their history is stored as a numb
 300 bytes per key. A compaction skips these keys, because it never removes the only put of a key.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from itertools import chain, filterfalse, islice

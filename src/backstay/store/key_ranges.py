@@ -5,8 +5,6 @@ range_end 00         everything from the key on  [key, none)
 any other            [key, range_end), empty when range_end <= key
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Leases and the keys attached to them. This module uses no clock: a lease exists until a request revokes it."""
 
-from __future__ import annotations
-
 from backstay.formats.schema import Lease
 from backstay.text.values import LeaseId
 

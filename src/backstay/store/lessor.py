@@ -3,8 +3,6 @@
 Deadlines are not stored on disk. After a restart, every lease gets its whole TTL again, plus one election timeout.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from heapq import heapify, heappop, heappush
 

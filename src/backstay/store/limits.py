@@ -1,7 +1,5 @@
 """etcd's default limits. Times are in seconds."""
 
-from __future__ import annotations
-
 from typing import Final
 
 MAX_REQUEST_BYTES: Final = 1_572_864

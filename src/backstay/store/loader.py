@@ -1,7 +1,5 @@
 """Makes the state of a store from the buckets of a database."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from backstay.formats import membership, mvcc, schema

@@ -1,7 +1,5 @@
 """Changes of the raft configuration: the only journal entries that are not requests. The journal recognises them by their type."""
 
-from __future__ import annotations
-
 
 class MembershipEntry(bytes):
     """An encoded raftpb.ConfChange."""

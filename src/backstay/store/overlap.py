@@ -16,8 +16,6 @@ Below the compact revision only the newest record of each key is left, which mus
 docs/decisions/0092 has the reasons for these rules, and their limits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum, auto

@@ -4,8 +4,6 @@ The engine checks this before it applies a request. A store can grow slightly be
 file is updated with a delay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from backstay.formats import requests

@@ -7,8 +7,6 @@
 Only answers that contain their whole range are cached. The engine uses this cache for every paged range at the newest revision.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Answers range requests, including their revision, filters, sort order and limit, from a state or inside a transaction."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice

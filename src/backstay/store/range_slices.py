@@ -5,8 +5,6 @@ A generator yields after each slice. The store may change in between, because ev
 A sorted range first ranks its keys, and then loads only the values that belong to the answer.
 """
 
-from __future__ import annotations
-
 import heapq
 import sys
 from collections.abc import Callable, Generator, Iterator

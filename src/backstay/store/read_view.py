@@ -1,7 +1,5 @@
 """The keys as one operation has seen them, so that its rows can be read later, while the store changes."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator, Mapping
 from itertools import filterfalse

@@ -6,8 +6,6 @@ This runs while the store serves clients. The extension needs Python's global lo
 a time, and then sleeps for as long as that took.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from itertools import islice

@@ -5,8 +5,6 @@ have the first revision and the number of each leaf page, which takes 16 bytes p
 inside the page (`native/src/leaf_record.rs`). Without the extension, and for unusual records, this module searches in Python.
 """
 
-from __future__ import annotations
-
 import struct
 from array import array
 from bisect import bisect_left, bisect_right

@@ -4,8 +4,6 @@ Inside the store, a reason is raised with `Refused`. `Applied.refused` returns i
 nothing. The codes are the names of gRPC's status codes, and the texts are those of etcd's newest releases.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -4,8 +4,6 @@
 before the first write have the old revision, and later answers have the new revision.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.formats.mvcc import KeyValue

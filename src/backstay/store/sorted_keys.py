@@ -4,8 +4,6 @@ The set consists of sorted lists of at most 2,000 keys. Adding or removing a key
 adds up the lengths of its lists. `KeyIndex` uses such a set for all keys of a store, and `KeyLives` for the deleted keys.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterable, Iterator
 from itertools import chain

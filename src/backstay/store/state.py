@@ -4,8 +4,6 @@
 and not kept in memory. This module also encodes the state as buckets of a database.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence

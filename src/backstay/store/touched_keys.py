@@ -5,8 +5,6 @@ to it, and with access control, using a lease needs permission for all these key
 branches of every transaction are included.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.formats import requests

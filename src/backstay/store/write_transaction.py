@@ -7,8 +7,6 @@ In an encrypted store, a batch seals the values, and lists the operations that i
 of the request, because the request may contain other values in plain text: in conditions, and in the branch that was not taken.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Long work that begins before anybody waits for it, for example while a person reads a plan."""
 
-from __future__ import annotations
-
 import contextvars
 import threading
 from collections.abc import Callable

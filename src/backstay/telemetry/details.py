@@ -1,7 +1,5 @@
 """What -v adds to a command: sentences for the user, without a timestamp. The diagnostic log gets them too."""
 
-from __future__ import annotations
-
 import logging
 
 details_log = logging.getLogger("backstay.details")

@@ -8,8 +8,6 @@ to a `Reporter`, and a sentence for -v to `details.py`.
 Never log a value of etcd, the body of a request, or a secret.
 """
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Iterator, Mapping

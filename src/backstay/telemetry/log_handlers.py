@@ -1,7 +1,5 @@
 """The format of the diagnostic log, and its file. docs/reference/log.md describes both."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import fcntl

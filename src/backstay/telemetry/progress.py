@@ -1,7 +1,5 @@
 """The interface through which other code reports its progress; the command line draws it, tests record it."""
 
-from __future__ import annotations
-
 import logging
 import time
 from typing import Protocol

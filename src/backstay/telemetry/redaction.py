@@ -4,8 +4,6 @@ No caller logs a secret or a value on purpose. But errors quote addresses and th
 `redact`. It removes the secrets that this process has read, and everything that has the form of a secret.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from urllib.parse import quote

@@ -1,7 +1,5 @@
 """The interface for messages to the user besides a result; the command line prints them."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from backstay.telemetry.progress import Progress, SilentProgress

@@ -9,8 +9,6 @@
 loads only what it needs.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from backstay.runtime.lazy_imports import lazy_names

@@ -6,8 +6,6 @@ The function that you pass must return an empty store. It is called once for eac
 checked, even if one is broken. `ContractBroken` lists the broken promises with the observed behaviour. No test framework is needed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Iterator

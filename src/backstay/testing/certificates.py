@@ -1,7 +1,5 @@
 """Certificates for a test: an authority, a server certificate for this machine, a client certificate."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path

@@ -5,8 +5,6 @@
 The test's process has the other end of the child's standard input. The kernel closes it when the test's process ends.
 """
 
-from __future__ import annotations
-
 import os
 import runpy
 import signal

@@ -1,7 +1,5 @@
 """A clock for tests. Only `sleep` moves its time, so a test never waits and can check every pause."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 

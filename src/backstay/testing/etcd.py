@@ -11,8 +11,6 @@ power cut could lose data, not a kill. If the test's process is killed, the chil
 starts removes the temporary directory.
 """
 
-from __future__ import annotations
-
 import socket
 import tempfile
 import weakref

@@ -9,8 +9,6 @@ pytest imports this module in every run, even if no test uses it. So it imports 
 fixture.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any

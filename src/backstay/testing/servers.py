@@ -4,8 +4,6 @@ A child runs as in production, can be killed, and keeps gRPC out of the test's p
 after gRPC is loaded. Both are ready when `start` returns. The child reports through systemd's protocol that it is ready.
 """
 
-from __future__ import annotations
-
 import os
 import select
 import signal

@@ -4,8 +4,6 @@ ef bb bf        UTF-8 with a mark, as written by Notepad and PowerShell's `Out-F
 ff fe / fe ff   UTF-16, as written by PowerShell's `>`
 """
 
-from __future__ import annotations
-
 import codecs
 
 _MARKS = (

@@ -1,7 +1,5 @@
 """Escapes for the control characters in names that other people have chosen, which a terminal would obey."""
 
-from __future__ import annotations
-
 
 def escaped(text: str) -> str:
     """`text` as one line, with control characters escaped."""

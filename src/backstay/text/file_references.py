@@ -1,7 +1,5 @@
 """The notation `file:PATH`, with which a setting refers to a secret in another file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 _PREFIX = "file:"

@@ -3,8 +3,6 @@
 Every function returns the value, or raises `ValueError` with a reason for an error message.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from typing import NamedTuple
 from urllib.parse import urlsplit

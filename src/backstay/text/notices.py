@@ -4,8 +4,6 @@ Every notice is a warning, unless its author marks it as `Routine`. JSON loses t
 in `notices`, and in `routine_notices`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Protocol, TypedDict
 

@@ -1,7 +1,5 @@
 """Finds phrases in the messages of other programs, whatever their case and quotation. ` ... ` in a phrase stands for any text."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

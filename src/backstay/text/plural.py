@@ -1,7 +1,5 @@
 """The singular or the plural of a word, for a number in a message, and lists of words."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 

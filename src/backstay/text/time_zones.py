@@ -1,7 +1,5 @@
 """Time zones by their names, such as Europe/Berlin."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping
 from datetime import UTC, tzinfo

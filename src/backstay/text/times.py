@@ -1,7 +1,5 @@
 """Times and ages as people say them. All times are in UTC; `--at` accepts the form of `moment_text`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 

@@ -3,8 +3,6 @@
 All other modules may import this module, which imports nothing from backstay. Its functions depend only on their arguments.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from typing import NewType

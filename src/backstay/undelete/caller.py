@@ -1,7 +1,5 @@
 """The command that searches or restores: whom it tells and asks, and the options that the commands in its advice repeat."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Searches all copies of a cluster for the last accident. Each copy may have a gap of its own, which another one fills."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple

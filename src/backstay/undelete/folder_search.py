@@ -1,7 +1,5 @@
 """Finds the last state in which some objects were whole, in a folder of snapshots and in the running etcd."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import dataclass, replace

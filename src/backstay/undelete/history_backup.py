@@ -1,7 +1,5 @@
 """The extra backups with which `kube restore` saves etcd's history before it searches or asks, and then its result."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from datetime import datetime

@@ -1,7 +1,5 @@
 """One `kube restore`: chooses the state, plans, and carries the plan out. The command shows and confirms in between."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace

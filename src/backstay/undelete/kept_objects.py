@@ -1,7 +1,5 @@
 """Reads every kept version of all objects, for `kube search --history`: all copies, their archives, and the running etcd."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime

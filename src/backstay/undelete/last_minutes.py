@@ -3,8 +3,6 @@
 With the archive, they are saved by catching up, as the timer does it. Without it, they become an extra backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import ExitStack
 from dataclasses import replace

@@ -3,8 +3,6 @@
 A week of the archive has thousands of batches. They are read one backup at a time, and of each only the part that can have the key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Finds the losses after a backup in etcd's recent history, which tells their exact revisions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime

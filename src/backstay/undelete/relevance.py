@@ -4,8 +4,6 @@ The losses of other objects only show how far an accident reaches back. So they 
 reading them means reading every change of every Pod.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from backstay.kube.history.losses import Horizon, Loss, Losses

@@ -15,8 +15,6 @@ The search ends at the first backup that no available key decrypts (`repository.
 backup, which another host may have made for any namespace, but only to find the exact state before a deletion that the user names.
 """
 
-from __future__ import annotations
-
 import difflib
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """What the user has asked `kube restore` for, in words that fit every state of the source."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from functools import cached_property

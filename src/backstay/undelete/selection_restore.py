@@ -1,7 +1,5 @@
 """The restore of one selection from one state. A job has two of them if the accident reaches beyond what the user has named."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

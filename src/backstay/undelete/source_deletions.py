@@ -3,8 +3,6 @@
 The host that makes the backups remembers them. Any other host compares the last week's backups with etcd, which needs their key.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager

@@ -1,7 +1,5 @@
 """Finds the state that `kube lost` and `kube restore` read, and says what it lacks. Asks if several are possible."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, replace

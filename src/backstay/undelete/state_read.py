@@ -4,8 +4,6 @@ Without --at, a repeated command searches anew, and `latest` or `yesterday` move
 delete an object would get that very object back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The commands that put back what a restore has replaced, also if an interrupted run has done that."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from pathlib import Path
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 The wider request is an ordinary one. So the plan on a terminal and the command that is printed for a script are the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A verdict in one sentence for people, without advice: that depends on the way in."""
 
-from __future__ import annotations
-
 from typing import assert_never
 
 from backstay.verdict import verdicts

@@ -3,8 +3,6 @@
 The guard does not trust the verdict: it gets the members that a plan replaces, however that plan came about.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.verdict.state import NO_ENTRY, ClusterState, MemberState

@@ -1,7 +1,5 @@
 """How the observer's own member gets data again, if it cannot simply join, and the observer has not compared the backups."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from enum import Enum, auto
 

@@ -4,8 +4,6 @@ Names, ids and URLs that etcd computes or sets by default prove nothing: each re
 emptied member computes its old id again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from backstay.formats.membership import Member

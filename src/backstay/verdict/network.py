@@ -3,8 +3,6 @@
 New data never cures a running member whose data is sound. A recovery would stop it, and then meet the same firewall.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from backstay.verdict.membership import can_be_joined, is_listed_by, is_majority

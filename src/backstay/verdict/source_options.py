@@ -1,7 +1,5 @@
 """The options of `recover` that choose one source. Journals of --hosts store them, so a new field needs a default."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from backstay.durable.state_directory import POD_UPLOADS

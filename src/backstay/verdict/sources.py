@@ -1,7 +1,5 @@
 """The sources that no other one contains, on all hosts. `history.heads` has the rule; this module adds what raft knows."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What an observer has found out about a cluster. Each fact can be unknown, and unknown never means "no"."""
 
-from __future__ import annotations
-
 from array import array
 from dataclasses import dataclass
 from enum import Enum

@@ -11,8 +11,6 @@
 8  otherwise                                                     Healthy
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from backstay.history.heads import without_suspicions

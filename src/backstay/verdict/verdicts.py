@@ -1,7 +1,5 @@
 """The results of `decide`. Each names the members that must change, which need not be those that complain."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum
 

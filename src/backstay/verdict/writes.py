@@ -4,8 +4,6 @@ raft compares the ends of logs, and that is right within one history. But an emp
 a log counts only if nothing shows that it belongs to another history.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.history.fingerprint import Fingerprint, KeyKind

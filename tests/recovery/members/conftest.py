@@ -9,8 +9,6 @@ What is asserted holds on any machine.
 The checks of one file share their hosts, and each leaves voters that hold the same for the next one.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The certificates of all hosts expire while their members live. Nothing is lost, and nothing is restored."""
 
-from __future__ import annotations
-
 import json
 import time
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """A running cluster is defragmented under load, one member after the other, and a slow one stops the round."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Every disk is lost, or only the state is bad. And the way back to before the recovery."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import time

@@ -1,7 +1,5 @@
 """Five members: all are lost, three are lost, two are broken."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from pathlib import Path

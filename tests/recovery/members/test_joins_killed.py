@@ -1,7 +1,5 @@
 """A join that is killed at any moment is finished by `--resume`."""
 
-from __future__ import annotations
-
 import random
 
 from tests.support.hosts.three_hosts import Hosts, command, killed

@@ -1,7 +1,5 @@
 """One member is broken, gone or elsewhere, and the others serve. And members that leave."""
 
-from __future__ import annotations
-
 import shutil
 import threading
 import time

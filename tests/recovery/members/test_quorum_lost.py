@@ -1,7 +1,5 @@
 """Most disks are lost, and one of the others has everything that was ever acknowledged."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import threading

@@ -1,7 +1,5 @@
 """What must not be done is refused with a next step, and changes nothing."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A host with an archive and a model cluster: the cutter, the spool and the sender without an etcd."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from pathlib import Path

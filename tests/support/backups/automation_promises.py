@@ -1,7 +1,5 @@
 """What must hold over simulated days of automation (tests/support/backups/days.py), and days with every kind of outage in them."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Sequence

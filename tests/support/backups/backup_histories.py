@@ -1,7 +1,5 @@
 """A random history on a real server, with backups that must restore every state of it."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 A backup is called by the number of its night, from 1, so that the two places can be compared.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

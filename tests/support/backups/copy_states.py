@@ -1,7 +1,5 @@
 """States of copies for the tests of those who judge and show them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime
 from typing import Any

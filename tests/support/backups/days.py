@@ -7,8 +7,6 @@ are the clock, etcd, and what lies at the copies. A cron looks once a minute. `S
 really happened, by the true time, which no clock step changes.
 """
 
-from __future__ import annotations
-
 import random
 from bisect import bisect_right
 from collections.abc import Callable, Iterator, Mapping, Sequence

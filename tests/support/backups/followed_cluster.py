@@ -5,8 +5,6 @@ with followed(repository, state, etcd.endpoint, tmp_path) as following:
     following.reach(client)                       until the repository has everything up to now
 """
 
-from __future__ import annotations
-
 import os
 import random
 import threading

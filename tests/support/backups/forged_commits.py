@@ -5,8 +5,6 @@
 Each method puts one or more signed documents; none needs an identity, as a thief of a host has none.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime

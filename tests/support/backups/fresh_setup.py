@@ -1,7 +1,5 @@
 """A host directly after `config init` and its first backup. The private keys are still where the command wrote them."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Iterator

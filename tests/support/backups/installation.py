@@ -4,8 +4,6 @@ Real are etcd with certificates, an S3 server, a directory, the receiver of aler
 systemd runs the commands of the units in this process. The clock begins in the past, and files get its time after each command.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """For tests that leave the private keys beside backstay.toml for days, and are not about those keys."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

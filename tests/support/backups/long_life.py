@@ -4,8 +4,6 @@ A day begins after the check at noon, by the clocks of Berlin. The backups that 
 without the code of `backstay.policy`.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Random histories of backups and maintenance in one repository."""
 
-from __future__ import annotations
-
 import random
 from datetime import timedelta
 from pathlib import Path

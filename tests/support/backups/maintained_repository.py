@@ -7,8 +7,6 @@
 Every point is remembered with what the cluster held; `assert_all_restore` compares each that is listed.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from datetime import timedelta

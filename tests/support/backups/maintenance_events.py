@@ -1,7 +1,5 @@
 """A repository that is due for maintenance, in a store that runs a callback at a chosen call."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Any

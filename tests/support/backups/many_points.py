@@ -5,8 +5,6 @@
 And the work of a call, counted in steps of the interpreter: the same on every machine, however busy.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import sys

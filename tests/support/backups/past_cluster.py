@@ -3,8 +3,6 @@
 The records are those of the golden store `k1.37.2-disaster`; its minutes were stretched to two weeks.
 """
 
-from __future__ import annotations
-
 import lzma
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """A control plane with the backups of README's set-up: a backstay.toml, a repository `near`, its key and its recovery kit."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Compares what a repository returns for some ranges of keys with a pass over all its records in Python."""
 
-from __future__ import annotations
-
 import random
 
 from backstay.formats import mvcc

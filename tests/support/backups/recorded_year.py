@@ -1,7 +1,5 @@
 """The record of a year of hourly backups, with a drill and a sweep each day."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 

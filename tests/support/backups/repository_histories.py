@@ -1,7 +1,5 @@
 """Random histories of a cluster, whose backups must restore every state."""
 
-from __future__ import annotations
-
 import random
 from datetime import timedelta
 from pathlib import Path

@@ -6,8 +6,6 @@
 `Cluster` is written from etcd's rules alone and knows nothing of runs. It is a `RecordSource` by itself.
 """
 
-from __future__ import annotations
-
 import copy
 import random
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Signs changed manifests and trust documents again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

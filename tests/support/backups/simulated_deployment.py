@@ -1,7 +1,5 @@
 """A simulated cluster whose agent saves to two repositories and a directory of plain files."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path

@@ -3,8 +3,6 @@
 Loads no gRPC, so programs that fork may use it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 from collections.abc import Callable, Iterator, Sequence

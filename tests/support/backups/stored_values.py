@@ -1,7 +1,5 @@
 """Searches the files of a repository for a value, as a person with the key and with access to the storage could."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.blobs.interface import BlobStore

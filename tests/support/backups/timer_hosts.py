@@ -3,8 +3,6 @@
 All commands are real, and run in this process. The timer's command is that of the unit which `deploy systemd` writes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """A host with nightly backups, the ways to start its runs, and faults that each break one promise of backstay.toml."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """A set-up with the repositories `near` and `far`, whose keys are in a safe, and what somebody with an old kit can do to it."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Work at several places for a simulation, whose clock is its own."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from backstay import errors

@@ -4,8 +4,6 @@ kinds_of("sudo backstay doctor && sudo du -sh /var") == {OWN, READ_ONLY}
 kinds_of("sudo rm -r /var/lib/etcd") == {None}
 """
 
-from __future__ import annotations
-
 import re
 
 from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, CommandKind

@@ -1,7 +1,5 @@
 """Finds command lines of backstay in a text, and parses them without running them."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Runs one script with etcdctl and with `backstay ctl`."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import sys

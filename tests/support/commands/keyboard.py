@@ -1,7 +1,5 @@
 """A standard input that passes for a terminal, for a command in the test's own process."""
 
-from __future__ import annotations
-
 import io
 
 

@@ -8,8 +8,6 @@ Who is no root already stays who he is. What root alone can read (an interpreter
 copied to where everybody can.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

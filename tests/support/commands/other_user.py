@@ -8,8 +8,6 @@ He reads command lines and environments of all processes and every file below `p
 start somebody else; `CAN_BE_STARTED` says whether he is there.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -1,7 +1,5 @@
 """A directory with a repository, its keys and the state of a host, and the commands that use them."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -6,8 +6,6 @@ typed. What was known is read from the command line of the running command, and 
 The output of a child process counts if `subprocess.run` or `Popen.communicate` has read it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

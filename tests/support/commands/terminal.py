@@ -1,7 +1,5 @@
 """`backstay` on a terminal of 80 columns, with what a person types."""
 
-from __future__ import annotations
-
 import io
 import os
 import pty

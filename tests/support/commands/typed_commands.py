@@ -4,8 +4,6 @@
 arguments_of("sudo mv 'a b' c && ssh cp2 sudo reboot", tmp_path) == [["mv", "a b", "c"], ["reboot"]]
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -5,8 +5,6 @@ with Browser() as browser:
     page.click("text of a link"); page.evaluate("document.title"); page.picture(Path("page.png"))
 """
 
-from __future__ import annotations
-
 import base64
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Reads pages of the console, and follows their links."""
 
-from __future__ import annotations
-
 import base64
 import html
 import re

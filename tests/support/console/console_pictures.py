@@ -3,8 +3,6 @@
 python -m tests.support.console.console_pictures          writes docs/console*.png
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import subprocess

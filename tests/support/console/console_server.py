@@ -4,8 +4,6 @@ with served(site) as console:
     console.get("/shop").status == 200; console.get("/shop", cookie=False).status == 403
 """
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import subprocess

@@ -1,7 +1,5 @@
 """Sites of the console over sample sources and backups."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

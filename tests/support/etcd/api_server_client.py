@@ -1,7 +1,5 @@
 """A client that is connected to the small API server."""
 
-from __future__ import annotations
-
 import http.server
 import json
 import ssl

@@ -1,7 +1,5 @@
 """Writes many revisions quickly, and reads what etcd allocates."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 

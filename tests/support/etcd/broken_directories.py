@@ -1,7 +1,5 @@
 """Data directories as accidents leave them, made of the golden ones: whole parts that come from different moments."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.durable import LocalDisk

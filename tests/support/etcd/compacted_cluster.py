@@ -1,7 +1,5 @@
 """Three real members that are compacted as Kubernetes does it, and that tell how often they have computed a hash."""
 
-from __future__ import annotations
-
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.metrics_page import read_metric
 from backstay.runtime.clock import SystemClock

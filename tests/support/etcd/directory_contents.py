@@ -1,7 +1,5 @@
 """Reads what a killed restore has left in a directory."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.durable import is_temporary

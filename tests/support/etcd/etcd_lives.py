@@ -6,8 +6,6 @@
 A script does not depend on the answers, so two clusters can run the same one.
 """
 
-from __future__ import annotations
-
 import contextlib
 import random
 import socket

@@ -8,8 +8,6 @@
 Nothing here sleeps for a fixed time, and no process is ended but those that were started here.
 """
 
-from __future__ import annotations
-
 import atexit
 import http.client
 import json

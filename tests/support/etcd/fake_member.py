@@ -7,8 +7,6 @@
 It is a gRPC server in this process, on loopback. Hashes are those of the content, unless `hash_offset` falsifies them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from collections.abc import Callable, Iterator, Sequence

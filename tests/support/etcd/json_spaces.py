@@ -1,7 +1,5 @@
 """The spaces that Go's protobuf varies on purpose, by a hash of the program. They differ between two builds of one etcd."""
 
-from __future__ import annotations
-
 import re
 
 _STRING_OR_COMMA = re.compile(r'("(?:[^"\\]|\\.)*")|, ')

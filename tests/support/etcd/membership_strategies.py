@@ -1,7 +1,5 @@
 """Hypothesis strategies for members and raft's configuration."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from backstay.formats.membership import ConfState, Member

@@ -1,7 +1,5 @@
 """Random histories of etcd's key bucket, and the records that survive a compaction."""
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 from backstay.formats import mvcc

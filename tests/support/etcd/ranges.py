@@ -7,8 +7,6 @@ with `hashkv.check_revision`.
     {a,2,2,1,"1"} {b,3,3,1,"2"} {a,2,4,2,"3"} deleted b at 5      at 3: a="1" b="2"      at 5: a="3"
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.formats import mvcc

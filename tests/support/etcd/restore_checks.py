@@ -1,7 +1,5 @@
 """Restores a snapshot, starts a real etcd on the result, and checks what it serves."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

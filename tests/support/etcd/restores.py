@@ -1,7 +1,5 @@
 """Restores for tests: of a golden snapshot or any other source, with the library and without the command line."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

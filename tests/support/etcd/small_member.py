@@ -1,7 +1,5 @@
 """A member without a process: its log is written entry by entry, and a backup is what `store.apply` makes of the log so far."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

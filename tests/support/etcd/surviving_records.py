@@ -4,8 +4,6 @@ Reading never needs it: a store is read by its compact revision, whether the rec
 compare real servers' files with it, and the embedded store's checkpoints leave out what it leaves out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from backstay.formats.hashkv import HashRule

@@ -3,8 +3,6 @@
 etcd begins a new segment only after 64 MB. To purge a short log, its records are divided into segments here as etcd would do it.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 from pathlib import Path

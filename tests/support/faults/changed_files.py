@@ -4,8 +4,6 @@ old, new = snapshot_of(b"o"), snapshot_of(b"n")        every page of one fits in
 with ConcurrentChange(path, new, change, seconds): ... after so many seconds it changes the file at `path`
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import threading

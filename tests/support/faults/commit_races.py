@@ -1,7 +1,5 @@
 """A store in which something happens around each commit: another writer is faster, or the lease is taken away."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from backstay.blobs.interface import Content

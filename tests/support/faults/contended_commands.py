@@ -1,7 +1,5 @@
 """The commands that are run against each other, and the check of one pair."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -7,8 +7,6 @@ A target is whole or as it was before, and whoever says "done" has done it. Chil
 gRPC is not loaded in this program, and no thread runs in the parent.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import os

@@ -4,8 +4,6 @@ with CutConnection(plane.ports.api_server, authority) as proxy:
     proxy.run([sys.executable, "-m", "backstay", ...], writes=1)      exit status; -9 if it was killed
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import http.server

@@ -9,8 +9,6 @@ test takes them.
     DyingDisk(3, after=True)                         the same, but the step itself is still done
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path

@@ -8,8 +8,6 @@ with FaultyProxy(server.port) as proxy:
     proxy.behave(answer(503, body, times))   the next requests of HTTP are answered so, then everything goes through
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

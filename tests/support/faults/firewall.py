@@ -6,8 +6,6 @@
 Connections to other machines are always refused.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

@@ -7,8 +7,6 @@ what a machine may find afterwards: file bytes that were not synced are there, g
 names that were not synced with their directory are there or not, in the order in which they were given.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Collection, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The real Argon2id, computed once for each input. Every command with a passphrase would otherwise take a second."""
 
-from __future__ import annotations
-
 import functools
 from typing import Any
 

@@ -6,8 +6,6 @@
 Processor time, because it says the same on a busy machine; `--durations` of pytest counts waiting too.
 """
 
-from __future__ import annotations
-
 import resource
 import time
 from collections import defaultdict

@@ -4,8 +4,6 @@ pytest does this only for `tmp_path`. The soak mixes the tests of all modules, s
 and some of them fill more than a gigabyte.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Generator
 from pathlib import Path

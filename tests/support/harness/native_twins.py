@@ -1,7 +1,5 @@
 """Runs a function with and without the Rust extension, on random records."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ they call `tool("sshd")`. What is not there skips the test with `NOT_FOUND` and 
 those for the summary.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache

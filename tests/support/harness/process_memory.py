@@ -1,7 +1,5 @@
 """The resident memory of a process."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.support.etcd.etcd_process import EtcdProcess

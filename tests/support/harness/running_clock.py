@@ -1,7 +1,5 @@
 """A clock for tests that wait for a process."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 

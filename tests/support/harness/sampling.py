@@ -8,8 +8,6 @@
 A sample is the same in every run, so that a failure comes back. Only generated cases are sampled: written ones all run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Protocol
 

@@ -3,8 +3,6 @@
 Whoever runs the tests may be root on a host with real backups. `backstay.runtime.machine` says what a sandbox replaces.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

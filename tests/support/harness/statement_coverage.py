@@ -5,8 +5,6 @@ with StatementCoverage(package) as coverage:
 assert not coverage.missing
 """
 
-from __future__ import annotations
-
 import ast
 import sys
 from pathlib import Path

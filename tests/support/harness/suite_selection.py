@@ -3,8 +3,6 @@
 `--suite soak` shuffles its tests by `--seed`, keeps those with the numbers of `--cases`, and starts none after `--minutes`.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import re

@@ -1,7 +1,5 @@
 """Suspends a process, as a paused virtual machine is."""
 
-from __future__ import annotations
-
 import os
 import signal
 

@@ -7,8 +7,6 @@ Its processes use this machine's kernel and loopback, so they reach the servers 
 beside the peers, for they take a minute each.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

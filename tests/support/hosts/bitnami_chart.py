@@ -4,8 +4,6 @@ The script is our stand-in, unless BACKSTAY_BITNAMI names a checkout of bitnami/
 milvus-io/bitnami-docker-etcd. Each container has its own files and processes, because these scripts kill every etcd that they see.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The keys that `kubeadm init` makes for a cluster, beside those of etcd: a CA, a key for tokens, certificates and kubeconfigs."""
 
-from __future__ import annotations
-
 import base64
 from datetime import datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The image service of a container runtime below a scratch root: a gRPC server that answers like containerd's CRI plugin."""
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile

@@ -4,8 +4,6 @@ The container's root is mounted read-only in a mount namespace of its own. What 
 which only a container runtime does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any

@@ -3,8 +3,6 @@
 It writes to /etc and /var/lib, so only `touched_by` may start it: that gives it private namespaces.
 """
 
-from __future__ import annotations
-
 import json
 import select
 import socket

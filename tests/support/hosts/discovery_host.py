@@ -1,7 +1,5 @@
 """A host in a directory, with the files by which etcd is discovered."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 Wherever a distribution lets people move its files, they are moved here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple

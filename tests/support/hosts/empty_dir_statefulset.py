@@ -1,7 +1,5 @@
 """A simulated StatefulSet whose data ends with each pod. Its controller has revisions, and makes rolling updates at once."""
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import hashlib

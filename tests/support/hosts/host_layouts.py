@@ -6,8 +6,6 @@
 Data is put into `host.data`, certificates lie in `host.certificates`. Nothing runs.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 A layer maps paths to their content: bytes for a program, a string for the target of a symbolic link.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

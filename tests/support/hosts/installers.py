@@ -1,7 +1,5 @@
 """The table of installers in tests/data/installers, and the files with which each of them runs etcd."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 k0s is the real program that K0S_PROGRAM names, or `k0s_stand_in`. systemd is a script. The hosts reach only each other.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shlex

@@ -5,8 +5,6 @@
 * The API server starts when etcd serves. Then the namespace of each manifest is created, and that of a missing one deleted.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.server
 import json

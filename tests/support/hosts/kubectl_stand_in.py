@@ -6,8 +6,6 @@ KILL=POD:TEXT kills the command and all its sessions when a line with that text 
 CRASH=POD:PATTERN:VICTIM kills the etcd of the pod VICTIM as soon as the lines of one direction so far match the pattern.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The files with which kubespray runs etcd, in its two layouts: a program of the host, or a script that starts a container."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A machine without etcd, from which an administrator reaches the hosts below one directory through `ssh_stand_in`."""
 
-from __future__ import annotations
-
 import io
 import json
 import shlex

@@ -3,8 +3,6 @@
 The paths at which it does are noted in $HOSTS/laptop.trespassed, because the command could swallow an exception.
 """
 
-from __future__ import annotations
-
 import os
 import runpy
 import sys

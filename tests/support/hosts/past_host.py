@@ -1,7 +1,5 @@
 """A host on which nothing runs, with the files and directories that a real etcd has left: the sources of `recover`."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -3,8 +3,6 @@
 PostgreSQL refuses to run as root, so a node has a user namespace. It also has its own processes, which all end with it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """A stand-in for systemd that runs the etcd of one unit below a scratch root, as strict as systemd about a slow start."""
 
-from __future__ import annotations
-
 import os
 import re
 import socket

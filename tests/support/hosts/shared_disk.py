@@ -1,7 +1,5 @@
 """A host on whose one small disk a real etcd, the state directory and the temporary files are. Needs root."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

@@ -1,7 +1,5 @@
 """A StatefulSet of real etcds on this machine. Its API server, controller and kubelet are simulated."""
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import http.server

@@ -4,8 +4,6 @@ It copies what the caller sends to $HOSTS/NAME.sent. CUT=NAME:CALL ends the conn
 KILL=NAME:CALL kills the caller then.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

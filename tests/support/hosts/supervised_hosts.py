@@ -9,8 +9,6 @@ Each host has its own `systemctl`, `journalctl` and `docker`, which pass their a
 never reaches the programs of this machine.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

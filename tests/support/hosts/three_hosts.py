@@ -6,8 +6,6 @@ with Hosts(tmp_path, peer, 3) as hosts:            kubeadm's layout three times,
     recover(hosts["cp1"], "--from", backup, ...)   the command as a person types it on that host
 """
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """A stand-in for systemd that runs the services of one directory as real processes, with as few variables as systemd gives them."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -3,8 +3,6 @@
 Printed commands never reach a shell. Each way types only those of backstay, and only if they are written for that way.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shlex

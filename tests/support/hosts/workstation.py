@@ -1,7 +1,5 @@
 """An ordinary user who has only backstay on the PATH, and starts a store by hand."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

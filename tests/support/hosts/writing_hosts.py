@@ -1,7 +1,5 @@
 """Three real members with a laptop beside them, and a client on each host that notes every acknowledged write."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

@@ -1,7 +1,5 @@
 """A control plane whose etcd is dead, for recoveries that are killed or run at the same time."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 import shutil

@@ -5,8 +5,6 @@ with timed_reads(plane.client):
     assert judged(report)["cause"] == "none"
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The reasons why etcd does not start, each as a way to break a host: the rows of `tests/recovery/test_doctor_causes.py`."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The reasons why one member of a running cluster does not start: ways to break cp3 while cp1 and cp2 serve."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 A history is a sequence of writes. Each write creates one key, except `DELETION`, which deletes all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """The facts of a dead and of a damaged etcd."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.doctor.facts import StoredFacts

@@ -1,7 +1,5 @@
 """The facts of a k3s server."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

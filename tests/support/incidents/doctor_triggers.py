@@ -1,7 +1,5 @@
 """For every finding of `doctor`, facts that trigger it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The facts of a host whose etcd has a unit and a log."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay import errors

@@ -10,8 +10,6 @@ administrator finishes what was begun. One cluster acknowledges writes then, and
 A host is a network namespace. Commands are forked from a server that has loaded backstay and runs no thread.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import json

@@ -3,8 +3,6 @@
 The installation is that of the backup, because the API server's authority is the one that the backup names.
 """
 
-from __future__ import annotations
-
 import lzma
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ The administrator sees only the command line and its JSON. No printed command re
 process, and the host's stand-ins take the others.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -7,8 +7,6 @@
 A tmpfs is mounted where this user may do that; elsewhere the caller gives etcd a quota, and `fill_disk` reaches that instead.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

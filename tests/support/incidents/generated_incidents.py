@@ -6,8 +6,6 @@ with staged(incident, tmp_path) as site:
     site.best_copy                   the acknowledged values that can still be had
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

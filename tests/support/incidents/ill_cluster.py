@@ -4,8 +4,6 @@ with ill_cluster(tmp_path, peer) as cluster, cluster.slow_disk("cp2", 0.3):
     ...                                     the fault has done harm, and goes on
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import queue

@@ -1,7 +1,5 @@
 """Recoveries for tests: of a scratch control plane, with the library and without the command line; and ways to break one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path

@@ -7,8 +7,6 @@ with Scene(tmp_path, peer) as scene:        95 keys, a backup that has 90 of the
     scene.type(command)                     a command as it is printed, for this host
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

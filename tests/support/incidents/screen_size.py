@@ -1,7 +1,5 @@
 """The size that doctor promises for its screen."""
 
-from __future__ import annotations
-
 import re
 
 COLUMNS = 80

@@ -1,7 +1,5 @@
 """The vital signs of the members cp1, cp2 and cp3, which have run for a month. cp2 is the member of this host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import timedelta

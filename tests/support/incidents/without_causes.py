@@ -1,7 +1,5 @@
 """doctor without its rules for causes. `python -m tests.support.incidents.without_causes doctor` runs it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from unittest import mock

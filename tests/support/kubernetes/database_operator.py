@@ -6,8 +6,6 @@ The operator gives each new owner the children that it lacks, with a new passwor
 conversion webhook of the Databases, both admission webhooks, and an aggregated API. The API server reaches it through a Service.
 """
 
-from __future__ import annotations
-
 import base64
 import http.client
 import http.server

@@ -1,7 +1,5 @@
 """EncryptionConfigurations, and values as an API server encrypts them. A key is written `aescbc:NAME:LETTER`."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """The writes that an etcd in a guest has acknowledged, made and read with etcd's own etcdctl."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.support.kubernetes.real_cluster import Host

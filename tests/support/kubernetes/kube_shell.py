@@ -1,7 +1,5 @@
 """`backstay kube shell --write-kubeconfig` as a process, and plain requests to it."""
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json

@@ -1,7 +1,5 @@
 """kubectl's recorded output, and what backstay prints for the same request."""
 
-from __future__ import annotations
-
 import functools
 import json
 import re

@@ -8,8 +8,6 @@
 An answer that is no success raises `Refused` with the status, a watch whose history is compacted as well (410).
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import socket

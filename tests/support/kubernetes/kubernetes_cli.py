@@ -1,7 +1,5 @@
 """An administrator's commands against a real API server."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The objects that `deploy cronjob` writes for a sample configuration."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -9,8 +9,6 @@ something else. Whatever comes out is given to everything above. Allowed is any 
 `SECONDS` for one value, or more than `MEMORY` in all is a bug. The same seed makes the same values.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import random

@@ -6,8 +6,6 @@
 Its buckets are wide, so the slowest hundredth is told by the bound that it kept to, never by a guess inside of a bucket.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ with Load(api, CONFIGMAPS, workers=6) as load:       they write until the end of
 load.written                                         name -> value of what was acknowledged
 """
 
-from __future__ import annotations
-
 import http.client
 import re
 import threading

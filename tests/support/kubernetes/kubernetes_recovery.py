@@ -1,7 +1,5 @@
 """Objects that are written before and after a backup, and checked after a recovery."""
 
-from __future__ import annotations
-
 import base64
 import os
 

@@ -1,7 +1,5 @@
 """A cluster with a real scheduler."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

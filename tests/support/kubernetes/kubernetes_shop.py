@@ -3,8 +3,6 @@
 `definition()` is the CustomResourceDefinition, `objects("production")` is everything in the namespace, itself included.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """An application in a `MovingCluster`, with its backups, and an administrator who pastes what backstay prints."""
 
-from __future__ import annotations
-
 import itertools
 import re
 import shlex

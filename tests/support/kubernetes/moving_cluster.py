@@ -9,8 +9,6 @@ disks are directories. `Controllers` plays the others, without any code of backs
     an operator     has a database outside the cluster for each Database, and destroys it in its finalizer
 """
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Creates and deletes namespaces in a real etcd, with the writes of an API server and its controllers, at any speed."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from datetime import datetime, timedelta

@@ -8,8 +8,6 @@ Like the kubelet, it mounts the ConfigMaps, Secrets and files of the host that a
 host are below `host`. It ends only processes that it started.
 """
 
-from __future__ import annotations
-
 import base64
 import subprocess
 import threading

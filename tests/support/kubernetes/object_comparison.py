@@ -1,7 +1,5 @@
 """Compares a cluster before an accident and after a restore, without any code of backstay."""
 
-from __future__ import annotations
-
 import copy
 from collections import Counter
 from typing import Any

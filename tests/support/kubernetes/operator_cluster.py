@@ -5,8 +5,6 @@ not part of this repository. A file is installed into the namespace of its name:
 No Pod runs, so no operator does, and webhooks get a selector that matches nothing.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import time

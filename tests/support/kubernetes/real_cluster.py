@@ -6,8 +6,6 @@
 What is in etcd is always read with etcd's own etcdctl.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -5,8 +5,6 @@ with small_api_server(etcd.endpoint, tmp_path / "kubeconfig") as server:
     server.requests                                   method and path of every request so far
 """
 
-from __future__ import annotations
-
 import http.server
 import json
 import threading

@@ -1,7 +1,5 @@
 """Objects, backups of them, and the labs' API server over a real etcd, for the tests of `kube restore`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

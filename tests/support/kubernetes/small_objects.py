@@ -1,7 +1,5 @@
 """Volumes, claims and their users, for the tests of `kube restore` with `small_cluster`."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

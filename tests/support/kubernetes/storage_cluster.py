@@ -4,8 +4,6 @@ The storage remembers what is on each disk and in each snapshot. So a test knows
 The controllers run only in `settle`, and share no code with backstay.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Iterator

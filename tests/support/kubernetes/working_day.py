@@ -1,7 +1,5 @@
 """A small cluster on a real etcd, with last night's backup and the changes of today."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """A client of Kubernetes that never stops writing, and its ledger of acknowledged writes."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import http.client

@@ -1,7 +1,5 @@
 """A control plane as kubeadm installs it: the real etcd and kube-apiserver as static pods, without controllers and workers."""
 
-from __future__ import annotations
-
 import re
 import ssl
 import string

@@ -1,7 +1,5 @@
 """What happens in a life. An ordinary event is a function; an accident is a block, whose end undoes its outside cause."""
 
-from __future__ import annotations
-
 import contextlib
 import glob
 import json

@@ -1,7 +1,5 @@
 """The fourth promise: backstay leaves etcd its reserve, and keeps on a host only what the manual's table lists."""
 
-from __future__ import annotations
-
 import contextlib
 import fnmatch
 import os

@@ -1,7 +1,5 @@
 """A cluster with its backups: README's set-up, and the manual's way back after all machines are lost."""
 
-from __future__ import annotations
-
 import contextlib
 import random
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Writes the files that kubeadm leaves on a machine: certificates, admin.conf, and the manifests of static pods."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping, Sequence
 

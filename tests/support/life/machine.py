@@ -3,8 +3,6 @@
 /var/tmp is on etcd's disk. The user `admin` may use the real sudo. backstay is installed in a virtual environment of the machine.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

@@ -1,7 +1,5 @@
 """The plans of lives: a set-up, and the events that follow it."""
 
-from __future__ import annotations
-
 import dataclasses
 import itertools
 import random

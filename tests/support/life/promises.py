@@ -7,8 +7,6 @@ After each event, the referee of `tests.support.referee` also judges what backst
 4. After each step, and after kills: etcd's reserve is untouched, the manual lists each file, and says where Secrets are plain.
 """
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 The clock begins in the past, and jumps. Only backstay has it, so files that have changed get its time before each command.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

@@ -1,7 +1,5 @@
 """The machines of a life, as the referee of `tests.support.referee` asks them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Any

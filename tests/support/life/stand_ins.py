@@ -1,7 +1,5 @@
 """The test's side of `programs/stand_in.py`: it answers when a machine runs `systemctl`, `journalctl` or `ssh`."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Real etcds on private machines, as one of the `INSTALLERS` leaves them. The test itself takes the place of their supervisor."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import shlex

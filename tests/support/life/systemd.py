@@ -3,8 +3,6 @@
 A service gets its variables, its capabilities and the read-only disks of `ProtectSystem=`. A timer fires when the test says so.
 """
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 from collections import defaultdict

@@ -4,8 +4,6 @@ Beyond that, the user knows where the keys are and which machines are lost, conf
 bucket and of etcd at hand when the manual asks for them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

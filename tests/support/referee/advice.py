@@ -1,7 +1,5 @@
 """Finds the commands that a screen tells people to type, and tells whether one has refused or has changed nothing. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

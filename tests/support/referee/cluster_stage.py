@@ -1,7 +1,5 @@
 """The stage of a real cluster in a guest, with its real timer."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The referee asks all that speak, and pastes what they advise."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Collection, Iterable, Sequence

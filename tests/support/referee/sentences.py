@@ -1,7 +1,5 @@
 """Finds the false sentences in a statement: an all-clear, or a time, a state or a host that is not the right one. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import datetime, timedelta

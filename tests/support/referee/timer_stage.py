@@ -1,7 +1,5 @@
 """The stage of `TimerHosts`, whose commands run in the test's process."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """What a story knows to be true, and what backstay has said. A fact that the story does not know is None, and is not checked."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """A golden repository of any release, with a root key that the tests have, and a host that may write to it."""
 
-from __future__ import annotations
-
 import tarfile
 from contextlib import nullcontext
 from pathlib import Path

@@ -6,8 +6,6 @@ scheduler and kubelet. Two snapshots come of it: before and after somebody delet
 `src/backstay/lab/course` was made so once; the labs, the pages and their tests read that.
 """
 
-from __future__ import annotations
-
 import json
 import lzma
 import subprocess

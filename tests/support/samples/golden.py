@@ -9,8 +9,6 @@ ending: `3.5.35/killed`, `damaged-dirs/3.5.35-torn-short`, `damaged/00-good`, `f
     golden.unpack("3.5.35/killed", tmp_path / "data")             a data directory, the one that holds `member/`
 """
 
-from __future__ import annotations
-
 import json
 import lzma
 import tarfile

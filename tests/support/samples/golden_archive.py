@@ -5,8 +5,6 @@ python -m tests.support.samples.golden_archive DIRECTORY [--rotate]
 Run it with the release that is to be remembered. With `--rotate`, the host gets a new signing key at the end.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -3,8 +3,6 @@
 python -m tests.support.samples.golden_documents FILE
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from dataclasses import replace

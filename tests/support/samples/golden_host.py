@@ -4,8 +4,6 @@ python -m tests.support.samples.golden_host DIRECTORY
     with the release that is to be remembered, through its command line alone
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A repository with every kind of entry in its record: `python -m tests.support.samples.golden_record DIRECTORY`."""
 
-from __future__ import annotations
-
 import sys
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Writes a repository whose recovery kit was replaced: python -m tests.support.samples.golden_replaced_kit DIRECTORY"""
 
-from __future__ import annotations
-
 import shutil
 import sys
 from pathlib import Path

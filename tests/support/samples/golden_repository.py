@@ -3,8 +3,6 @@
 python -m tests.support.samples.golden_repository DIRECTORY
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -3,8 +3,6 @@
 python -m tests.support.samples.golden_three_hosts DIRECTORY       with the release that is to be remembered
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -3,8 +3,6 @@
 python -m tests.support.samples.golden_timer_archive DIRECTORY       with the release that is to be remembered
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

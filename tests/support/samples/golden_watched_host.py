@@ -3,8 +3,6 @@
 python -m tests.support.samples.golden_watched_host DIRECTORY       with the release that is to be remembered
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 from pathlib import Path

@@ -8,8 +8,6 @@ case.excepted(key)                     paths that may differ
 case.encryption                        the options that open it
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import lzma

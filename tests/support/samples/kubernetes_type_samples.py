@@ -1,7 +1,5 @@
 """The recorded samples of Kubernetes' types."""
 
-from __future__ import annotations
-
 import functools
 import tarfile
 from pathlib import Path

@@ -7,8 +7,6 @@
 It uses the libraries of this environment, and no Rust extension.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -7,8 +7,6 @@ compares. At a release, enter new lines with `null`, and then add what all lines
     python -m tests.support.samples.released_session DIRECTORY        an empty directory to work in
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -6,8 +6,6 @@ with writing(client) as writer:
 assert writer.promised().items() <= held(client).items()
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Iterator

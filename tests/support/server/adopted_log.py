@@ -1,7 +1,5 @@
 """Cuts the power under a store whose log is adopted afterwards."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from pathlib import Path
 

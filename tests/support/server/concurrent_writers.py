@@ -4,8 +4,6 @@ acknowledged = write_until_broken(server)       {key: value} of every write whos
 assert acknowledged.items() <= everything(server).items()
 """
 
-from __future__ import annotations
-
 import grpc
 
 from backstay.etcd.pb import rpc_pb2 as rpc

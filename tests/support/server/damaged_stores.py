@@ -1,7 +1,5 @@
 """Stores with a past, and ways to damage them: pages overwritten, cut off, written over in the middle of a value."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection, Mapping
 from pathlib import Path

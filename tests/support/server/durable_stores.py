@@ -1,7 +1,5 @@
 """Durable stores for tests: written through their journal as the engine writes, and read back."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ with hearing_hangups(), Etcd(data, flags={"encryption-config": str(file), "log-l
     until_logged(etcd, CHANGED)         all values are encrypted with the new key
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -8,8 +8,6 @@
 The peer is whose etcdctl is used, and which etcd may be started on the directory afterwards (`as_etcd`).
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

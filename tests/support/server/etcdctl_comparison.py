@@ -1,7 +1,5 @@
 """Compares etcdctl's output against a real etcd and against `backstay serve`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

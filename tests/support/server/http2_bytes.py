@@ -1,7 +1,5 @@
 """Bytes of HTTP/2 by hand, for clients that no library would be: frames, and fields of header blocks."""
 
-from __future__ import annotations
-
 from backstay.server.grpcio.http2_guard import _codes
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"

@@ -1,7 +1,5 @@
 """Kills a server under load again and again, and checks every acknowledged write."""
 
-from __future__ import annotations
-
 import random
 import shutil
 import threading

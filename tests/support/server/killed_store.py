@@ -1,7 +1,5 @@
 """Kills a process that writes to a store again and again, and checks every acknowledged write."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The server whose histories are checked for linearizability."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Reads the log and the values of a running `backstay serve`."""
 
-from __future__ import annotations
-
 import json
 
 from backstay.testing import Etcd

@@ -1,7 +1,5 @@
 """Store servers inside a test: a recording handler behind real sockets, in plaintext and TLS, on one event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Receivers of alerts on this machine's loopback: a real Postfix, a real Alertmanager, and a web hook that keeps what it gets."""
 
-from __future__ import annotations
-
 import email
 import http.server
 import json

@@ -3,8 +3,6 @@
 All keep their files below a directory that the test gives, end with the test, and are never anything else's server.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import http.client

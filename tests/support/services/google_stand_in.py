@@ -6,8 +6,6 @@ answers. What it shows is that the driver keeps its contract over a service that
 cannot show that Google does.
 """
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from collections.abc import Mapping

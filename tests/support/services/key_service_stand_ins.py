@@ -5,8 +5,6 @@ that a request is signed, in the region and for the service it is sent to, by co
 signature itself is held to AWS's published examples in tests/unit/crypto/test_signature_v4.py. `requests` is what was asked.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

@@ -1,7 +1,5 @@
 """A KMS plugin for API servers and for encrypted stores: it wraps a key by reversing its bytes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent import futures
 from contextlib import contextmanager

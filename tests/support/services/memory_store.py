@@ -1,7 +1,5 @@
 """A blob store in memory: for tests and for planning without a disk. It keeps the whole contract but durability."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 from datetime import datetime

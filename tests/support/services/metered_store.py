@@ -4,8 +4,6 @@ The counts are values (`Usage`); whoever shows metrics or a summary asks for the
 attempts, outside to count what callers asked for.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

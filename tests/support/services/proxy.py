@@ -1,7 +1,5 @@
 """A proxy on loopback, and the CA of its certificate."""
 
-from __future__ import annotations
-
 import contextlib
 import select
 import socket

@@ -1,7 +1,5 @@
 """A bucket in memory that answers as the S3 servers that people have: each test says in what it differs from a good one."""
 
-from __future__ import annotations
-
 import http.server
 import re
 import ssl

@@ -1,7 +1,5 @@
 """HashiCorp's Transit engine on this machine's loopback, with one key and two tokens: who may encrypt, and who may decrypt too."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The stored details of a backup's assessment."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.backups.assessment.findings import BACKUP_UNREADABLE

@@ -1,7 +1,5 @@
 """The busy cluster of the bench: the same writes from the same seed, and a store that is what etcd would hold."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The page of measurements: every bench replaces its own section and nobody else's."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bench.document import put_results, put_section

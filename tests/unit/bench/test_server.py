@@ -1,7 +1,5 @@
 """The bench of the server: an interrupted run goes on, the worst cell decides, the chart shows what the table says."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from xml.etree import ElementTree
 

@@ -1,7 +1,5 @@
 """The disposable cache: the same bytes as the store's, from the disk the second time, and never a reason to fail."""
 
-from __future__ import annotations
-
 import os
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Places as scp, restic and rclone spell them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A directory as a blob store, where it differs from a bucket."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

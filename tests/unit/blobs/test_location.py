@@ -1,7 +1,5 @@
 """Locations of blob stores: what is understood, what is refused and why, and what a location becomes."""
 
-from __future__ import annotations
-
 import json
 import os
 import pwd

@@ -1,7 +1,5 @@
 """Reading ahead: in order, no more at once than was said, errors at their turn, and nothing left running."""
 
-from __future__ import annotations
-
 import threading
 from functools import partial
 

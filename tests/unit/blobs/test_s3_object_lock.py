@@ -1,7 +1,5 @@
 """Locks of S3 against servers that do not know them: what else is done there goes on, and nothing is put that could be content."""
 
-from __future__ import annotations
-
 import http.server
 import threading
 from collections.abc import Iterator

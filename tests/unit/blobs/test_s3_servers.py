@@ -1,7 +1,5 @@
 """S3 as it is met outside of AWS: names in the host, certificates of one's own, what is not implemented, other people's objects."""
 
-from __future__ import annotations
-
 import datetime as dates
 import ipaddress
 import json

@@ -1,7 +1,5 @@
 """Refusals as servers word them: the message decides about the next step where the code means many things."""
 
-from __future__ import annotations
-
 import pytest
 from obstore.exceptions import BaseError, PermissionDeniedError
 

@@ -1,7 +1,5 @@
 """The small wrappers of a blob store: read-only, limited, metered; and the probe on stores that behave oddly."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The words of `ctl txn` and `ctl watch` mean what they mean to etcdctl, and a broken line is refused, never a panic."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

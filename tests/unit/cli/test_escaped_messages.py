@@ -1,7 +1,5 @@
 """Text that another user has chosen cannot control the terminal or forge a line, wherever a message quotes it."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -4,8 +4,6 @@ The expected texts are what etcdctl 3.4 and etcdutl 3.5.1, 3.5.35, 3.6.16 and 3.
 included (the blank after an empty version is real).
 """
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.cli.output import etcd_tables

@@ -1,7 +1,5 @@
 """Values are spelled as Go spells them, byte for byte, because scripts read them."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The question for a secret key."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay import errors

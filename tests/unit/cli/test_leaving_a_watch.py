@@ -1,7 +1,5 @@
 """Ctrl-C ends a watch also where the exception it raises is lost in a destructor."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

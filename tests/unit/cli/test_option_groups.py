@@ -1,7 +1,5 @@
 """Families of options: each command's body gets the object that its family makes, and says so itself."""
 
-from __future__ import annotations
-
 import inspect
 from typing import Any
 

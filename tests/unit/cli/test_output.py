@@ -1,7 +1,5 @@
 """Our own output: columns, findings, JSON, YAML, progress, and the exit status of findings."""
 
-from __future__ import annotations
-
 import io
 import json
 from dataclasses import dataclass

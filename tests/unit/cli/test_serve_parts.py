@@ -1,7 +1,5 @@
 """The parts of `backstay serve` that need no server: flags on a command line, log lines, systemd's socket and unit."""
 
-from __future__ import annotations
-
 import io
 import json
 import logging

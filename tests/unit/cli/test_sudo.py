@@ -1,7 +1,5 @@
 """The next command of doctor works in the shell in which it is read."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

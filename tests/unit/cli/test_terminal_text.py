@@ -1,7 +1,5 @@
 """Nothing in somebody's data is obeyed by a terminal, in whatever format it is asked for."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

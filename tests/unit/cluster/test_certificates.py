@@ -1,7 +1,5 @@
 """Certificates in kubeadm's layout: what is made, what is kept, what is refused, and what OpenSSL says of it."""
 
-from __future__ import annotations
-
 import errno
 import ipaddress
 import shutil

@@ -1,7 +1,5 @@
 """The data directory of a joining member."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

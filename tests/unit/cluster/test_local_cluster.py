@@ -1,7 +1,5 @@
 """A cluster on this machine, without one: its description, hostile ones too, and which process a note means."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

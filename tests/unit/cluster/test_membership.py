@@ -1,7 +1,5 @@
 """A learner becomes a voter when it has copied everything, however long that takes; one that copies nothing is given up."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

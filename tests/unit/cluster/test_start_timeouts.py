@@ -1,7 +1,5 @@
 """What changes while somebody looks is not decided by one look."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A wrong or misplaced setting gets a hint with the line that backstay.toml needs, and that line is valid."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

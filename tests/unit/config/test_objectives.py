@@ -1,7 +1,5 @@
 """What a cluster is promised, and what the 3-2-1 rule still wants of its copies."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.config.model import Cluster, Form, RepositoryEntry

@@ -1,7 +1,5 @@
 """More than a hundred generated mistakes: each is refused with its file, its line, and what to write instead."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import NamedTuple

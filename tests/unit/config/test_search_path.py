@@ -1,7 +1,5 @@
 """Which file counts: a named one or nothing, then the usual places in their order."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

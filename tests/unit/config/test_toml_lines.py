@@ -1,7 +1,5 @@
 """The scan for line numbers finds every key where it stands, whatever else the text holds."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from typing import Any

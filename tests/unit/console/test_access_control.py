@@ -1,7 +1,5 @@
 """Who may read the console: the link from the terminal, its cookie, and nobody else."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A download is the whole output of a command that has succeeded, or it visibly fails."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import sys

@@ -1,7 +1,5 @@
 """What people ask of the pages first: how old is this, which cluster is it, is it really good, and why is it not there?"""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

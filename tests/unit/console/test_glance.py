@@ -1,7 +1,5 @@
 """The sign for etcd on the first page."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from unittest.mock import Mock
 

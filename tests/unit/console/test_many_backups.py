@@ -1,7 +1,5 @@
 """The first page with a thousand backups, and the sentence that it begins with."""
 
-from __future__ import annotations
-
 import http.client
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Every number that is a link, or stands in a row with one, equals the rows of the list behind it and the printed command."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

@@ -1,7 +1,5 @@
 """Every page of the console over a repository with two weeks of a cluster: what it says first, its links, and what it hides."""
 
-from __future__ import annotations
-
 import base64
 import html
 import json

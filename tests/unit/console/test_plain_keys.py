@@ -1,7 +1,5 @@
 """The console over an etcd without Kubernetes: deleted folders, the search, and moving along the ruler."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The search understands what people type, and every long list can be sorted and read to its end."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

@@ -1,7 +1,5 @@
 """The first page when something is wrong: an attempt failed, the list of backups is damaged, or a storage is gone."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 from collections.abc import Iterator

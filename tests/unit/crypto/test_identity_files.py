@@ -1,7 +1,5 @@
 """Files with identities: all that age takes are taken, and what cannot be used is called by its name."""
 
-from __future__ import annotations
-
 import io
 
 import pyrage

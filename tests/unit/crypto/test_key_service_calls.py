@@ -1,7 +1,5 @@
 """Calls to key services that never leave this host: credentials and addresses that cannot be."""
 
-from __future__ import annotations
-
 import traceback
 
 import pytest

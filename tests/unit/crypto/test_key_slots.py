@@ -1,7 +1,5 @@
 """Key slots: every recipient opens its own, nobody else's, and age itself opens them too."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

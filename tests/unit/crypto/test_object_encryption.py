@@ -1,7 +1,5 @@
 """Sealed objects: the vectors of docs/formats/repository.md, and everything that must not open."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """Keys are found in text as people paste, quote, print and type it."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Callable
 

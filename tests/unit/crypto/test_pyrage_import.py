@@ -1,7 +1,5 @@
 """Ctrl-C while pyrage is imported: its Rust part would panic."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

@@ -1,7 +1,5 @@
 """Signed documents: one spelling, one signature, and nothing else is believed."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """When the problem of an archive causes an alert, and how an archive follows a repository that has moved."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

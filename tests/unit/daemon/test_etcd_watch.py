@@ -1,7 +1,5 @@
 """The watch looks often enough to compare the members soon after a backup."""
 
-from __future__ import annotations
-
 import socket
 from dataclasses import replace
 from datetime import timedelta

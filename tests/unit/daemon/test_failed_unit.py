@@ -1,7 +1,5 @@
 """The alert about a failed unit says why, and the unit needs no room to start."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.daemon.failed_unit import UnitResult, last_error

@@ -1,7 +1,5 @@
 """The orders that matter among the phases of a run. Each test looks at the host in the middle of a real run."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import Callable, Iterator

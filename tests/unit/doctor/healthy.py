@@ -1,7 +1,5 @@
 """A healthy host as facts: what every check must be silent about; tests change one thing at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

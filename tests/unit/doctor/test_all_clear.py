@@ -1,7 +1,5 @@
 """doctor's "Nothing is wrong" needs the verdict "healthy": for each voter in the list of members, and each etcd of the host."""
 
-from __future__ import annotations
-
 import socket
 from dataclasses import replace
 from pathlib import Path

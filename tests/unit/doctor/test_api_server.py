@@ -1,7 +1,5 @@
 """The repair of the API server's flags names only files that its pod sees, and stays only if the server works afterwards."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """doctor finds the API server of a host, although its files are moved or wrong."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Certificates that need nobody raise no warning: a short one that a program renews, and a replaced CA in a bundle."""
 
-from __future__ import annotations
-
 import os
 from datetime import timedelta
 from pathlib import Path

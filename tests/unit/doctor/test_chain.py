@@ -1,7 +1,5 @@
 """The walk down the chain: on all pairs of faults, and on the facts of hosts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import permutations, product
 

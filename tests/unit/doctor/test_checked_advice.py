@@ -1,7 +1,5 @@
 """doctor prints no recovery that `recover` would refuse, and `recover` stops wherever doctor says "do not restore"."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from dataclasses import replace

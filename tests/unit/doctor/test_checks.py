@@ -1,7 +1,5 @@
 """Every finding of doctor has facts that trigger it; a healthy host triggers none."""
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 from dataclasses import replace

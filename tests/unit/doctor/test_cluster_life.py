@@ -1,7 +1,5 @@
 """Members that were added, replaced, reset or restored: the reason in the log leads to the command that mends it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path

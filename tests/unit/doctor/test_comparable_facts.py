@@ -1,7 +1,5 @@
 """The facts of `doctor` state their periods, causes are counted like their symptoms, and log messages stay complete."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path

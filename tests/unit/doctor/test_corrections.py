@@ -1,7 +1,5 @@
 """Repairs of settings are made on real files, and undone; where doctor has no repair, it names what has to change."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

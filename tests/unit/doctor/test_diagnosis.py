@@ -1,7 +1,5 @@
 """One cause, and the one that explains the others."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from datetime import timedelta

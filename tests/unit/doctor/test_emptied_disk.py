@@ -1,7 +1,5 @@
 """An etcd that began anew on an emptied disk is told from every honest cluster that has a backup with more history beside it."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """etcd's own words lead to their cause, as each release writes them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """After a repair, doctor gives up only on evidence. Otherwise a slow host would get a right repair undone."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from itertools import chain, repeat

@@ -1,7 +1,5 @@
 """The fact sheet: it shows what doctor saw without any rule, fits on a screen, and has no secret."""
 
-from __future__ import annotations
-
 import socket
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Lists and hashes that only look like a broken cluster, or like a sound one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """An etcd with valid data that does not start because of its host. The messages come from public reports."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The API server of this host is ready, but the address in admin.conf answers with an error."""
 
-from __future__ import annotations
-
 import http.server
 import threading
 from collections.abc import Iterator

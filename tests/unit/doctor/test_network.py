@@ -1,7 +1,5 @@
 """An etcd that fails because of its network: the log, the settings and the certificates lead to a step that mends it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Public reports in which a guess has named a wrong cause, or has cost data."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

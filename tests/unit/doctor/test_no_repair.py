@@ -1,7 +1,5 @@
 """What `doctor --fix` says when it changes nothing."""
 
-from __future__ import annotations
-
 from unittest import mock
 
 import pytest

@@ -1,7 +1,5 @@
 """A hung etcd keeps its port, so every later start fails. doctor took it for an etcd that starts, and advised to wait."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

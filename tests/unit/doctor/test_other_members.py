@@ -1,7 +1,5 @@
 """Which members exist besides that of this host."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 

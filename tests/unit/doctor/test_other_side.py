@@ -1,7 +1,5 @@
 """Evidence about the other side of a connection is not charged to this host."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path

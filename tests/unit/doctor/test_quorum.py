@@ -1,7 +1,5 @@
 """A lost quorum is described by what is known: who runs, who does not, and since when."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.doctor.facts import Peer

@@ -1,7 +1,5 @@
 """Faults that showed when public reports were rebuilt with a real systemd."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from pathlib import Path

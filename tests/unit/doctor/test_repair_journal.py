@@ -1,7 +1,5 @@
 """A journal that an older release has written must still be undone by this one."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

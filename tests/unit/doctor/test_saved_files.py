@@ -1,7 +1,5 @@
 """Which command restores a host that has lost its whole control plane."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

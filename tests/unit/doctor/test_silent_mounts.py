@@ -1,7 +1,5 @@
 """doctor answers although a network file system hangs."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

@@ -1,7 +1,5 @@
 """An etcd that serves, but is ill: the rules on recorded counters and log lines, and the answer that doctor makes of them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

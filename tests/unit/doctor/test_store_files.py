@@ -1,7 +1,5 @@
 """A data directory judged as etcd does at its start, held against what real releases did with the same directories."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from pathlib import Path

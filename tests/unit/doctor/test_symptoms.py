@@ -1,7 +1,5 @@
 """Symptoms decide the exit status without any rule for a cause, their evidence is shown, and ordinary days have none."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta

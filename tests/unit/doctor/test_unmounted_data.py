@@ -1,7 +1,5 @@
 """A member whose data is only in its container is replaced only if the cluster keeps its quorum."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import replace
 

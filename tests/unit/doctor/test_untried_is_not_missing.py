@@ -1,7 +1,5 @@
 """`doctor` names a stopped kubelet or an unresolvable name instead of guessing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

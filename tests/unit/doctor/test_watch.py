@@ -1,7 +1,5 @@
 """The watch of `run` over hours and days: what deserves an alert, when it begins, and when it ends."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable, Iterable

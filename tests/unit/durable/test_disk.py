@@ -1,7 +1,5 @@
 """Durable writes on a disk that takes less than it is given, or fails; and what they leave open, readable or unsynced."""
 
-from __future__ import annotations
-
 import errno
 import gc
 import os

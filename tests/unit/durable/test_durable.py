@@ -1,7 +1,5 @@
 """Durable writes: complete under the final name or not there at all, never over something, whatever step fails."""
 
-from __future__ import annotations
-
 import errno
 import os
 import resource

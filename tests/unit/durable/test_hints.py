@@ -1,7 +1,5 @@
 """Errors of disks and shares: the next step fits the user, and a share without modes of its own still gets the file."""
 
-from __future__ import annotations
-
 import errno
 import os
 from pathlib import Path

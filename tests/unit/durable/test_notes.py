@@ -1,7 +1,5 @@
 """A note that its disk refuses waits in shared memory."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

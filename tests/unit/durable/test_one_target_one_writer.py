@@ -1,7 +1,5 @@
 """Two runs that write one target: one whole result, one clear refusal; and nothing is removed that is not provably ours."""
 
-from __future__ import annotations
-
 import gc
 import os
 import time

@@ -1,7 +1,5 @@
 """A file whose content backstay replaces keeps its links, its owner and its mode."""
 
-from __future__ import annotations
-
 import errno
 import os
 from pathlib import Path

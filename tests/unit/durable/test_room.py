@@ -1,7 +1,5 @@
 """Who gets room, where temporary files are, and how writes and deletions are paced."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

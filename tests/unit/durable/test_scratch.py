@@ -1,7 +1,5 @@
 """Where large temporary files lie: where the user says, else on a disk."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from pathlib import Path

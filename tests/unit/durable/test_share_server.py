@@ -1,7 +1,5 @@
 """A directory on a network share is on another storage system than this host's disks."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """An error can be caught by the class of its kind, however it was made."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 

@@ -1,7 +1,5 @@
 """A suggested command reaches its program word for word, whatever its values are."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The asynchronous client: written by a program from the synchronous one."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 

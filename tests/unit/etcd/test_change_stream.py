@@ -1,7 +1,5 @@
 """A backlog is split into parts without a gap, and a large response into fragments without losing an event."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """Endpoints and credentials as users write them."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay import errors

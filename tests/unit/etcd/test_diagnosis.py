@@ -1,7 +1,5 @@
 """Why there is no connection: what a user reads about the certificate of a server."""
 
-from __future__ import annotations
-
 import contextlib
 import datetime
 import socket

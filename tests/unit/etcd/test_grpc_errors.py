@@ -1,7 +1,5 @@
 """What a refusal of etcd or of gRPC means: one declared error, with etcd's own words kept."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """The way to a member: several addresses of one name, and balancers that lead to a dead one first."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

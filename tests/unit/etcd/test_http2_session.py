@@ -1,7 +1,5 @@
 """gRPC over HTTP/2 without a network: what a server may do to a client, and what arrives of it."""
 
-from __future__ import annotations
-
 import pytest
 from hpack import Decoder, Encoder
 from hypothesis import given

@@ -1,7 +1,5 @@
 """A metric of a member is read from its client address, with and without TLS."""
 
-from __future__ import annotations
-
 import ssl
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer

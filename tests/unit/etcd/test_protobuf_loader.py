@@ -1,7 +1,5 @@
 """The classes of etcd's messages, in a process of their own: protobuf chooses its implementation once."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

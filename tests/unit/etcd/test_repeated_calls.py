@@ -1,7 +1,5 @@
 """Which calls the client sends again after a member has failed in the middle of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from itertools import count

@@ -1,7 +1,5 @@
 """Which member a snapshot is taken from."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """The messages of the Snapshot stream, read by hand: as protobuf reads them, and never beyond their end."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """DNS names the members of a cluster as etcdctl expects it; a real resolver asks a name server of the test."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Where a watch goes on after a break: no event twice, none missing, fragments included."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay import errors

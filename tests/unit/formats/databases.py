@@ -1,7 +1,5 @@
 """Small databases and what is in them, for the tests of the formats."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.formats import hashkv, mvcc, schema

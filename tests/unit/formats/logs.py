@@ -1,7 +1,5 @@
 """Logs that tests read and damage: the small one of the reference, one of three members, and any list of records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

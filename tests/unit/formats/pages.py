@@ -1,7 +1,5 @@
 """bbolt pages made by hand, right or wrong, for tests of the reader and the check. Independent of the builder."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """The builder: canonical output, trees that bbolt accepts, and everything reads back."""
 
-from __future__ import annotations
-
 import hashlib
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The structure check: every finding has a file that triggers it and sound files trigger none; hostile files end."""
 
-from __future__ import annotations
-
 import random
 import struct
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Meta pages: checksum, validity, page-size detection."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Reading bbolt files: the worked example, real snapshots, and what bbolt may write but etcd does not."""
 
-from __future__ import annotations
-
 import hashlib
 import mmap
 from pathlib import Path

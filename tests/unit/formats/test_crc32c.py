@@ -1,7 +1,5 @@
 """CRC-32C: the published check value, continuation, and a bitwise twin."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """How long a schedule of cron leaves a cluster without a backup."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 import pytest

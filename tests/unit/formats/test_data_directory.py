@@ -1,7 +1,5 @@
 """The names in a data directory: what etcd's own directories hold, and what is missing, odd or left over."""
 
-from __future__ import annotations
-
 import dataclasses
 from pathlib import Path
 

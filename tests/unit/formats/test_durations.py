@@ -1,7 +1,5 @@
 """Lengths of time as people type them."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats.durations import read_length

@@ -1,7 +1,5 @@
 """YAML of Go programs means here what it means to them."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats.go_yaml import load_yaml

@@ -1,7 +1,5 @@
 """The snapshots of five releases: what their servers answered is what we read out of the files."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from functools import cache

@@ -1,7 +1,5 @@
 """HashKV: the published values, what real servers answered at every revision, and the rules of each release."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

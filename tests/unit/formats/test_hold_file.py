@@ -1,7 +1,5 @@
 """The file beside a held plain backup, as all releases write it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """A workload counts as managed only if its stored value says so."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

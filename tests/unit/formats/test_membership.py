@@ -1,7 +1,5 @@
 """Members, the raft configuration and ids: known bytes, round trips, and JSON that somebody else wrote."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

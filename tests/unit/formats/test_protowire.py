@@ -1,7 +1,5 @@
 """The protobuf wire format: known bytes, round trips, and hostile input."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

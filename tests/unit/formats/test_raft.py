@@ -1,7 +1,5 @@
 """Entries, hard state and configuration changes: known bytes, both dialects, round trips, hostile bytes."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 

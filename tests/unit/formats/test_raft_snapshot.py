@@ -1,7 +1,5 @@
 """Raft snapshots: the files of five releases, the v2 store, and what is wrong with damaged and missing ones."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The survey of bucket `key`: every finding has a history that triggers it, and sound histories trigger none."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

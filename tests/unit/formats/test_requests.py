@@ -1,7 +1,5 @@
 """Requests in the log: every golden entry decodes and encodes back to the same bytes; damage is a FormatError."""
 
-from __future__ import annotations
-
 import contextlib
 from pathlib import Path
 

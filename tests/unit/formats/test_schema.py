@@ -1,7 +1,5 @@
 """Leases, alarms, users and roles: known bytes, round trips, and what real servers wrote and said."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 

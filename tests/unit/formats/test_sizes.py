@@ -1,7 +1,5 @@
 """Sizes as people type them."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats.sizes import kubernetes_quantity, read_size

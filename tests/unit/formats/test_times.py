@@ -1,7 +1,5 @@
 """A time as people and programs write it."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The log: etcd's bytes, the rules of reading, and what five releases left behind after kill -9."""
 
-from __future__ import annotations
-
 import hashlib
 import mmap
 import tracemalloc

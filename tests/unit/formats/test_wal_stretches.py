@@ -1,7 +1,5 @@
 """The stretches of a log have what `read_log` reads, and never an entry that was not written."""
 
-from __future__ import annotations
-
 from backstay.formats.raft import EntryType, HardState, LogEntry
 from backstay.formats.wal import LogEncoder, Segment, SegmentName, SnapshotRecord, read_log
 from backstay.formats.wal.stretches import Stretches

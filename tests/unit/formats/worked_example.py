@@ -3,8 +3,6 @@
 Buckets `key` (4 records, a normal bucket) and `meta` (2 keys, inline). Accepted by bbolt and by etcd's own tools.
 """
 
-from __future__ import annotations
-
 _PAGE_0 = """
     00 00 00 00 00 00 00 00 04 00 00 00 00 00 00 00
     ed da 0c ed 02 00 00 00 00 10 00 00 00 00 00 00

@@ -1,7 +1,5 @@
 """An accepted loss explains the same loss in a place that was away, and no other."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

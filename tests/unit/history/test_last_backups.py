@@ -1,7 +1,5 @@
 """A backup under another cluster name belongs to the same etcd only on evidence."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """Which revision is the last one before a mass deletion."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.history.mass_deletion import last_state

@@ -1,7 +1,5 @@
 """What a Pod owns comes and goes with it, so it is neither counted nor followed, also beside a fingerprint of 0.8.0."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Generated histories: the relation never denies a true continuation, and never accepts a fork that left a trace."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """However a unit tells etcd its settings, a seal counts, and the unit's own file stays as it is."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Every command connects to a local etcd at an address that works, and verifies the name that its clients use."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Who has locked a file, where /proc/locks names another device than `stat` does, as on btrfs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A rule counts as dropping a new connection only if no rule before it may admit that."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.host.firewall import NewConnection, dropping_rule

@@ -1,7 +1,5 @@
 """The host port tells what the machine is, and a scratch root only what belongs to it."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Which variables of an etcd that was started by hand are saved and printed."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.host.manual import is_printable_setting

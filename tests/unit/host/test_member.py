@@ -1,7 +1,5 @@
 """A member owns only its own processes, and is not stopped unless it can start again."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """What is restored is given to etcd's user, and nothing else is, whatever he puts in the way."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The note of Bitnami's preStop hook stays with the data that it describes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.durable import LocalDisk

@@ -1,7 +1,5 @@
 """Which open files of a process count as removed. This process plays etcd, with real files."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack

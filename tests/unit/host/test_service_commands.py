@@ -1,7 +1,5 @@
 """A suggested command starts a service as this host does it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

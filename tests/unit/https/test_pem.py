@@ -1,7 +1,5 @@
 """Certificates are read as other programs and Windows save them."""
 
-from __future__ import annotations
-
 import textwrap
 
 import pytest

@@ -1,7 +1,5 @@
 """Requests take the way that the environment names, as Go's and AWS' tools do."""
 
-from __future__ import annotations
-
 import socket
 import threading
 

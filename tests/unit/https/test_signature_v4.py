@@ -1,7 +1,5 @@
 """AWS Signature Version 4 against the examples that AWS publishes."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """Stored values made by hand, for tests of what reads them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

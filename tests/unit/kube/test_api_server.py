@@ -1,7 +1,5 @@
 """The small client of the Kubernetes API: kubeconfigs as they occur, logins that expire, servers that are busy."""
 
-from __future__ import annotations
-
 import base64
 import json
 import ssl

@@ -1,7 +1,5 @@
 """Every finding of the audit has something that triggers it, and a sound store has none."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Iterator

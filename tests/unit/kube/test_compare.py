@@ -1,7 +1,5 @@
 """Two objects are compared as Kubernetes means them: by the names of elements, and by the value of quantities."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Stored objects are shown as an API server returns them. `tests/parity/test_kubernetes_objects.py` has those of real servers."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """CustomResourceDefinitions: the stored form as the served one, and CRDs that lie."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

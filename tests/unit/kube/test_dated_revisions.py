@@ -1,7 +1,5 @@
 """The revision at a time, from the Leases in a real store."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What single values become: every special type, absent and empty fields by release, unknown types, CRDs, CBOR, YAML."""
 
-from __future__ import annotations
-
 import base64
 import struct
 from typing import Any

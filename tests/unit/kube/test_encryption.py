@@ -1,7 +1,5 @@
 """Encryption at rest: the vectors of every provider, the order in which they are tried, and configurations that are refused."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 What is expected was compared with the decoder and the validation of k8s.io/apiserver 0.37.2.
 """
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

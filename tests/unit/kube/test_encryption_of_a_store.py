@@ -1,7 +1,5 @@
 """A store with an EncryptionConfiguration seals what an API server would, so that an API server can read its directory."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator
 from pathlib import Path

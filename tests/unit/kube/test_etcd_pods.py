@@ -1,7 +1,5 @@
 """etcd's quota in the flags of its Pod, as kubeadm and OpenShift store it."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What is exported can be applied: nothing of the server is in it, and nothing that comes back by itself."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Objects of old clusters are exported so that a present API server accepts them, or they are named with the reason."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

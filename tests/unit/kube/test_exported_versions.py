@@ -1,7 +1,5 @@
 """What is exported is in an API version that the cluster serves, whatever version it was last written in."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

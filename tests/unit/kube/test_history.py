@@ -1,7 +1,5 @@
 """A story holds what belongs to an object and nothing else, in the words of each kind."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

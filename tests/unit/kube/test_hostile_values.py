@@ -3,8 +3,6 @@
 The long fuzzing is in tests/soak; here are bounded samples of it, and the shapes that once were or could be expensive.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

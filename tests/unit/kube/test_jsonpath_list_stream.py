@@ -1,7 +1,5 @@
 """Templates over many objects: what is printed while they are read is what is printed of all of them at once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any
 

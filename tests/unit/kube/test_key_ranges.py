@@ -1,7 +1,5 @@
 """Which keys a repository may skip."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.kube.objects.key_ranges import KeyRanges

@@ -1,7 +1,5 @@
 """Keys and names: every exception of Kubernetes' layout, other prefixes, and what people remember of keys."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.kube.keys import Layout, clean_prefix

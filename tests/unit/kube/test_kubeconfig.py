@@ -1,7 +1,5 @@
 """Kubeconfigs and proxies as kubectl takes them, and files that are too large to be one."""
 
-from __future__ import annotations
-
 import base64
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Who wrote each line of an object's YAML."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

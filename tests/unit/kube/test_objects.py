@@ -1,7 +1,5 @@
 """The Kubernetes objects of a source: choices, older revisions, histories, the cluster's own resources, other prefixes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Objects of OpenShift's own types, which stand in etcd as protobuf like those of Kubernetes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.formats.mvcc import KeyValue

@@ -1,7 +1,5 @@
 """The file of --patch, and what its patches do to an object."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Printing shows whatever an object holds: wrong types in every place, deep nesting, huge numbers, what terminals obey."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterator

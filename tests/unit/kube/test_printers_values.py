@@ -1,7 +1,5 @@
 """Values that few objects have are printed so that nothing of them is lost, and otherwise as kubectl 1.37 prints them."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A record that was written later can carry an older time, which then dates nothing."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from pathlib import Path

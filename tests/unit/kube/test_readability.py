@@ -1,7 +1,5 @@
 """Whether an API server can read a whole store. `tests/kubernetes` asks a real one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import pytest

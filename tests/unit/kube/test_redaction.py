@@ -1,7 +1,5 @@
 """Secrets without their values, wherever and however they are stored."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import itertools

@@ -1,7 +1,5 @@
 """The detected release is a lower bound."""
 
-from __future__ import annotations
-
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.protowire import bytes_field
 from backstay.kube.objects.release_detection import Evidence, release_of

@@ -1,7 +1,5 @@
 """The rules of a restore into a running cluster: what is the same, what goes first, what belongs together, when to give up."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What `kube restore` offers to overwrite and to remove, and what it never does unasked."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

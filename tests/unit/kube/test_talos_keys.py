@@ -1,7 +1,5 @@
 """Talos' machine configuration serves as an EncryptionConfiguration."""
 
-from __future__ import annotations
-
 import base64
 import json
 

@@ -1,7 +1,5 @@
 """What fills a store: what exists and what is superseded are all of its records, each counted once."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 

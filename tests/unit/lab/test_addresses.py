@@ -1,7 +1,5 @@
 """Every address that a command line names is found, however it is written."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

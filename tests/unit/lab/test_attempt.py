@@ -1,7 +1,5 @@
 """What is kept of an attempt: its clock counts the learner's time, and not that of a machine that was asleep."""
 
-from __future__ import annotations
-
 import time
 from types import SimpleNamespace
 

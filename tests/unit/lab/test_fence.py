@@ -1,7 +1,5 @@
 """A lab reaches no real cluster, whatever is typed: its gate refuses before anybody connects, and its shell knows none."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """The lab's kubectl takes the files that `kube export` writes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The stand-in kubelet is as strict as the real one, where restores by hand go wrong."""
 
-from __future__ import annotations
-
 import os
 import signal
 import stat

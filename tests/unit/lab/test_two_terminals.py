@@ -1,7 +1,5 @@
 """A lab shares the machine with a quiz and with a browser."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor

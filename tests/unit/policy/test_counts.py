@@ -1,7 +1,5 @@
 """Counts such as `keep_daily = 7` keep what a calendar says, whenever backups pause, and whatever another lineage claims."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """A schedule starts once for each time that it names, in every zone and on every day of the year."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """What `config init` and `config explain` say of a tier is what its schedule and its retention do."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The formula of `backstay estimate`, against figures that were measured on a busy etcd for 16 intervals."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

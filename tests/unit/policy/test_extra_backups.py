@@ -1,7 +1,5 @@
 """An extra backup stays for seven days, and takes the place of no other backup."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

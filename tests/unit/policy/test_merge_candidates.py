@@ -1,7 +1,5 @@
 """Thinning by merge: every kept chain stays a chain, with the same runs in the same order."""
 
-from __future__ import annotations
-
 import itertools
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Retention of plain backups: whatever lies there and whatever the clock says, the newest good backup stays."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Retention of points: what the rules, floors, holds and pins keep, compared with the rules said once more by brute force."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

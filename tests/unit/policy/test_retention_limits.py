@@ -1,7 +1,5 @@
 """The limits of retention: what is exactly as old, as many or as small as a rule says."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

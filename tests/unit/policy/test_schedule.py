@@ -1,7 +1,5 @@
 """The schedule: outside outages the RPO holds at every moment, and what failed is tried again soon."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The reasons of a retention plan fit a row of a terminal."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

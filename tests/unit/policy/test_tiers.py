@@ -1,7 +1,5 @@
 """The built-in tiers are the table that backstay was made for, and a tier that contradicts itself is refused."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.policy.retention.periods import Period

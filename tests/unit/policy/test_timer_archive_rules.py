@@ -1,7 +1,5 @@
 """When a timer restarts its archive, and which room it leaves."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

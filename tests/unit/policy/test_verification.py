@@ -1,7 +1,5 @@
 """Rounds of verification: no point waits longer than promised, also while points are added faster than before (P23)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

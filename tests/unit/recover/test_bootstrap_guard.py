@@ -1,7 +1,5 @@
 """A sealed manifest founds nothing on an empty disk, and is otherwise what it was."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

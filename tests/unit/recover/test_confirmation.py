@@ -1,7 +1,5 @@
 """What has to be said before a cluster is founded anew: its name, where something is given up, and the votes of other hosts."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """An exchange of directories is finished or taken back from every state that a kill between two moves leaves."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The printed steps of a distribution name each host once, and this host first."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats.membership import Member

@@ -1,7 +1,5 @@
 """Which keys a recovery adds to the EncryptionConfiguration of a host."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable
 from functools import partial

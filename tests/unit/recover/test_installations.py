@@ -1,7 +1,5 @@
 """An API server, a backup and a recovery each belong to one etcd of a host, by its endpoint."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The journal of a recovery survives what kills its writer, and only one recovery of a host is at work."""
 
-from __future__ import annotations
-
 import fcntl
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A loss is counted only against data of the same history. Against any other data it is unknown."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

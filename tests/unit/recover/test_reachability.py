@@ -1,7 +1,5 @@
 """Nothing is stopped unless the planned members can start and reach each other."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

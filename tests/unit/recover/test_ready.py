@@ -1,7 +1,5 @@
 """When recover calls an API server ready: at 200, and at a refusal of everybody only when that lasts."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """A rollback shows the writes that it gives up, and needs the name of a member if they span more than a day."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What still runs, here and elsewhere: nothing is founded over it or beside it. What only fails again and again holds up nobody."""
 
-from __future__ import annotations
-
 import fcntl
 import socket
 from collections.abc import Iterator

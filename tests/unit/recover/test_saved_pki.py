@@ -1,7 +1,5 @@
 """Which files change when the saved keys come back, and that no interruption loses one."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A recovery restores the snapshot that its plan was made of, or none."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """Which leases a recovery drops, and what its plan says about them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

@@ -3,8 +3,6 @@
 Nothing runs here: what is looked at is the files. `tests/recovery/test_recover_killed.py` does it with a real control plane.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A component that does not end is helped once, then named; nothing was exchanged by then, and going on works."""
 
-from __future__ import annotations
-
 import fcntl
 from pathlib import Path
 

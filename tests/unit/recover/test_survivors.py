@@ -1,7 +1,5 @@
 """What a member has seen last is read from its log, however that log began: by this the data to go on with is chosen."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """No state of a recovery is a dead end, and a rollback never turns back into a recovery."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.recover.states import IN_ROLLBACK, TRANSITIONS, State

@@ -1,7 +1,5 @@
 """The source lists cp1 and cp2. cp3 has joined later, and then all disks were emptied."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats.membership import Member

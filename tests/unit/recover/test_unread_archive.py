@@ -1,7 +1,5 @@
 """A plan knows the end of an archive from the backup's fingerprint and the batches, as well as from the restored records."""
 
-from __future__ import annotations
-
 import json
 import random
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The answer of `doctor --hosts`, and the row of one host in it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A link is blocked if a port answers worse from another host than from its own."""
 
-from __future__ import annotations
-
 import itertools
 import socket
 from collections.abc import Iterator

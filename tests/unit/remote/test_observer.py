@@ -1,7 +1,5 @@
 """The hosts answer at different times, while the cluster writes on."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """The pure parts of the replacement of a member whose data has ended with its pod."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

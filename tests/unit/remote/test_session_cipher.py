@@ -1,7 +1,5 @@
 """Whoever records both directions of a session, as sudo does with `log_input` and `log_output`, reads no argument and no result."""
 
-from __future__ import annotations
-
 import base64
 import os
 import sys

@@ -1,7 +1,5 @@
 """The warning of Bitnami's newest start script."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.remote.statefulset.start_script import login_notices

@@ -1,7 +1,5 @@
 """Two ends of a tunnel, whose frames go directly to each other."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Moments between two backups, and behind the last one: found, read, and refused where the archive has a hole."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import timedelta
 

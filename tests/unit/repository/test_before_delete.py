@@ -1,7 +1,5 @@
 """`before-delete:KEY` is the last state before the deletion began, wherever the repository has its steps."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """What a commit checks: its runs are stored whole, what this host has seen is unchanged, and its number was free."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

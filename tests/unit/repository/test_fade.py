@@ -1,7 +1,5 @@
 """Points whose history has faded: they give back their own revision, say that they hold no other, and can be taken back in time."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Format 2 can grow: unknown fields are ignored and kept, unknown features are refused, and all of it is signed."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, replace
 from datetime import timedelta

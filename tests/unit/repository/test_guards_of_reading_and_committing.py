@@ -1,7 +1,5 @@
 """What a point gives back is what was backed up, and a manifest is committed once or not at all."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Holds: they hold until their date or their release, and all doubt is for keeping."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 

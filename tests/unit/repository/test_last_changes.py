@@ -1,7 +1,5 @@
 """A state after many batches comes from the last change of each key. It is the same as if all batches were merged."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from pathlib import Path

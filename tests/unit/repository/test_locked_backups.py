@@ -1,7 +1,5 @@
 """A host without a secret key reads one day's backups. Its searches give the operator's answer, or say that they need a key."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Two clusters of one name: told where both live, and never where one took the other's place."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

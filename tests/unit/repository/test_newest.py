@@ -1,7 +1,5 @@
 """The newest backup is found by its last manifests, and the whole catalogue is read wherever those are not enough."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.repository import object_names

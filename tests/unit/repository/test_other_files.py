@@ -1,7 +1,5 @@
 """Files of other programs lie in a repository: what copying tools and file managers leave. They change nothing and stay."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Pins keep what is being read, and the lease keeps two maintainers apart; neither outlives its holder for long."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

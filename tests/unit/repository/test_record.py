@@ -1,7 +1,5 @@
 """The record keeps every entry once: through merges, sweeps, several hosts, revocations and copies."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from unittest import mock
 

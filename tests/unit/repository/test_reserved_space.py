@@ -1,7 +1,5 @@
 """A repository that has filled its storage can still be cleaned."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """Who maintains: without roles every writer, with them those that the trust names, and what was done before stays."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta

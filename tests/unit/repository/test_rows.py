@@ -1,7 +1,5 @@
 """Rows of runs: what goes in comes out, byte for byte, however etcd (or somebody else) encoded it."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Merged runs in place of those that they replace: only for whole rows, in the order of commits, and each once."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Which point `--at` means, and what is said where none is held exactly."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

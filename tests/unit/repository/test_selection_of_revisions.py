@@ -1,7 +1,5 @@
 """Which revisions `--at` finds: the first and the last that a backup holds, and none that two histories have."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """A manifest whose signature was checked before is not checked again, and nothing else is taken on trust."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

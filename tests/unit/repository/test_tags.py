@@ -1,7 +1,5 @@
 """Tags that are given to points later: found, moved to a newer point, and worth nothing from a stranger's hand."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay import errors

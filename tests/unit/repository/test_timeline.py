@@ -1,7 +1,5 @@
 """The timeline where other commands meet the archive: sweeps, copies, clocks, keys, and hosts that took turns."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Whom a repository believes: writers, revocation, roots; what of a newer format is refused; which identity opens what."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Recipients and writers come and go: what each can read and write afterwards, and what is refused."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

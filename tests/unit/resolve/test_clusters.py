@@ -1,7 +1,5 @@
 """How what was said and what was found become one set of connection options."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

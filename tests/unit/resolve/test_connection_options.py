@@ -1,7 +1,5 @@
 """Connection settings: who wins, what etcdctl's spelling means, and durations."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.errors import BackstayError

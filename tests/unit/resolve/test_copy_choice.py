@@ -1,7 +1,5 @@
 """Which copy of a cluster has the best state."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """`doctor` knows the backups of the etcd that it examines, however it has found that etcd."""
 
-from __future__ import annotations
-
 import random
 from datetime import UTC, datetime
 from functools import partial

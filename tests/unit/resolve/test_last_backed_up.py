@@ -1,7 +1,5 @@
 """`recover` works on the etcd that was last backed up, or asks."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Missing credentials and keys: the next step names what this user has to give, without any server."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import socket

@@ -1,7 +1,5 @@
 """Which of the members that a host remembers have left its cluster."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

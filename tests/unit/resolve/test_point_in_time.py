@@ -1,7 +1,5 @@
 """A time between two backups leads to a revision in the history of the next one, on pages and in commands."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A command uses the proxy and the credentials that were saved for the units, and says where refused ones came from."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

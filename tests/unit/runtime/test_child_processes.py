@@ -1,7 +1,5 @@
 """What other programs are started with: nothing of ours that is secret, and no module from where backstay happens to stand."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A path that cannot be examined is not a missing path."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The quick `dataclass` beside the standard one: whoever uses a class finds no difference."""
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 import inspect

@@ -1,7 +1,5 @@
 """A suggested command works where sudo does not search /usr/local/bin, as on RHEL."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

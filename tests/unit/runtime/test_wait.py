@@ -1,7 +1,5 @@
 """A wait looks at least once, looks again at its deadline, and always ends."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, strategies
 

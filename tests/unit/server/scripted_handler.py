@@ -1,7 +1,5 @@
 """A handler that does what a test tells it, and a journal that syncs when the test says so."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """A handler over an empty store, with a transport that only takes notes."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Messages that a client has packed with gzip, as grpcio passes them on. `native/src/wire/compression.rs` has the same tests."""
 
-from __future__ import annotations
-
 import gzip
 
 from backstay.server.grpcio.calls import DAMAGED, decompressed

@@ -1,7 +1,5 @@
 """A lease does not expire while its renewal may be waiting for the store's thread."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.etcd.pb import rpc_pb2 as rpc

@@ -1,7 +1,5 @@
 """JSON of the gateway: what is a value, where it stands, and messages there and back."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

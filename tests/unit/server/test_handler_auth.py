@@ -1,7 +1,5 @@
 """The calls about users and roles: who is refused before a password is hashed, and what is taken away."""
 
-from __future__ import annotations
-
 import pytest
 from google.protobuf.message import Message
 

@@ -1,7 +1,5 @@
 """The handler refuses in etcd's words: code and text of every row that a store of one member can say."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

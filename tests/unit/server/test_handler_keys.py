@@ -1,7 +1,5 @@
 """KV through the handler: the short ways answer and journal what the general way does; headers; streams of ranges."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

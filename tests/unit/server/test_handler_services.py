@@ -1,7 +1,5 @@
 """Lease, Maintenance, Auth, health, Lock and Election through the handler."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Watch through the handler: what is sent on the stream, in which order, with which headers; slow clients lose nothing."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 

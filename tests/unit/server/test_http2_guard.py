@@ -1,7 +1,5 @@
 """The guard before grpcio: what it lets through, and what not, however it is cut and coded."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

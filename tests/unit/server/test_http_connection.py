@@ -1,7 +1,5 @@
 """A connection of HTTP/1.1 stays when an answer has promised it, whenever the rest of the request arrives."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The inbox: what is in one list, and what leaves when."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Sequence

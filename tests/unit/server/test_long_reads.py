@@ -1,7 +1,5 @@
 """A request that is answered in slices, while others write, gets the answer that it would have got at once."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

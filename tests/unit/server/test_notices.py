@@ -1,7 +1,5 @@
 """Notices of the native wire, read on the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from types import SimpleNamespace

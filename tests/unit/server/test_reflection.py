@@ -1,7 +1,5 @@
 """Reflection: what a client like grpcurl learns, and that it fits what is served."""
 
-from __future__ import annotations
-
 import grpc
 import pytest
 from google.protobuf.descriptor_pb2 import FileDescriptorProto

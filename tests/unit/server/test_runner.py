@@ -1,7 +1,5 @@
 """A store that runs: checkpoints beside the calls, snapshots, defragment, automatic compaction, views of backups, closing."""
 
-from __future__ import annotations
-
 import queue
 import random
 import threading

@@ -1,7 +1,5 @@
 """A server's settings: etcd's flags, variables and file read as etcd reads them, and nothing unsupported taken silently."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import MappingProxyType
 

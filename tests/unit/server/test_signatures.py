@@ -1,7 +1,5 @@
 """Signatures of TLS clients that rustls cannot verify. One wrong answer here lets a stranger in."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """Which members stored hashes blame, and when a member must compute a fresh one."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """One pass learns everything: numbers, contents, the trailer, HashKV; and it survives whatever the file holds."""
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from pathlib import Path

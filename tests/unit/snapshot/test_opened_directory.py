@@ -1,7 +1,5 @@
 """Opening data directories: what servers of five releases served after reopening the same files is what we read."""
 
-from __future__ import annotations
-
 import base64
 import fcntl
 import hashlib

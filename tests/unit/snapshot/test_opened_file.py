@@ -1,7 +1,5 @@
 """Opening a snapshot file: its numbers, its records, and what is refused with which error."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Iterator

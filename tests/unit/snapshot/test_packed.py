@@ -1,7 +1,5 @@
 """A snapshot is read however somebody keeps it, and what is no snapshot is called by its name and not damaged."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import io

@@ -1,7 +1,5 @@
 """A file that is hashed while it is written gets the same proof as one that is hashed afterwards."""
 
-from __future__ import annotations
-
 import hashlib
 from pathlib import Path
 

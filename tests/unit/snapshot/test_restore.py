@@ -1,7 +1,5 @@
 """A restore keeps every record, makes the database its new cluster's, and says beforehand what it will do."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

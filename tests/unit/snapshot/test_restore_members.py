@@ -1,7 +1,5 @@
 """The arguments that found a cluster mean what they mean to etcd, and what etcd refuses is refused in its words."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay import errors

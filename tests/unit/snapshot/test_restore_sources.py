@@ -1,7 +1,5 @@
 """The source of a restore: its hash, damage that does not matter, and the data directory that a database is from."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A restored directory gets its name only after everything in it is on stable storage, wherever its log is."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Each rule of the proof, and each way in which a log ends. `tests/model/test_roll_forward.py` has the histories of real etcds."""
 
-from __future__ import annotations
-
 import fcntl
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The parts of a salvage by themselves: a log read behind its damage, values that were written over, and what is missing."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """HashKV of a saved file against the members: equal, different, lagging, compacted since, and remembered hashes."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Where a snapshot goes, and what is refused before etcd is asked for anything."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The numbers of `snapshot status` in each dialect, from hand-made stores."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats import mvcc, schema

@@ -1,7 +1,5 @@
 """How far a snapshot can be trusted: every damaged golden file named, every pitfall found, every level reached or not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

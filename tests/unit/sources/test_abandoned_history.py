@@ -1,7 +1,5 @@
 """The garbage collector may close a reader of etcd's history at any point."""
 
-from __future__ import annotations
-
 import threading
 from queue import SimpleQueue
 

@@ -1,7 +1,5 @@
 """A user of a running etcd who may read only some keys reads these, and learns that others are missing."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any, cast
 

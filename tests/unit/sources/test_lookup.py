@@ -1,7 +1,5 @@
 """Finding one record by the bytes of its key: every look-alike is told from the real thing."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats import bbolt, mvcc, schema

@@ -1,7 +1,5 @@
 """Reading some ranges of a repository gives what a pass over everything gives, reads little, and finds damage in what it reads."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A point of a repository, looked into: what a random history held at every revision, through chains of runs."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from pathlib import Path

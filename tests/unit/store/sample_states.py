@@ -1,7 +1,5 @@
 """States and requests for the tests of the store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.formats import mvcc, schema

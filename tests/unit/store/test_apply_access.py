@@ -1,7 +1,5 @@
 """Access control: changes of users and roles, the auth revision, and who may do what while it is on."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats.requests import (

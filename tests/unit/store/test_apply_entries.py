@@ -1,7 +1,5 @@
 """Entries of the log: membership, versions, the two v2 requests, bookkeeping, and loading only what a tail touches."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

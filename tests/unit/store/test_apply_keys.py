@@ -1,7 +1,5 @@
 """Puts, deletes, ranges, transactions and compactions: records, revisions, answers, and refusals in etcd's words."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey

@@ -1,7 +1,5 @@
 """Leases and alarms: attachment, revoking, checkpoints, and what stops while an alarm is raised."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats.requests import (

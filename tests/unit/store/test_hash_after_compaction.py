@@ -1,7 +1,5 @@
 """HashKV of a store whose history is partly in its base, partly in memory, and compacted in memory only."""
 
-from __future__ import annotations
-
 from backstay.formats import hashkv
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.formats.requests import Compaction, DeleteRange, Put

@@ -1,7 +1,5 @@
 """The index over keys: histories, order, compaction, and what a key costs."""
 
-from __future__ import annotations
-
 import random
 import tracemalloc
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Lists that are kept and updated are those that reading everything gives."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Records of a base are found by revision: across pages, in big transactions, in tiny and in damaged files."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -4,8 +4,6 @@ Every key counts how often it is compared or hashed, and whoever lists keys need
 in a small store and in one of eight times the size.
 """
 
-from __future__ import annotations
-
 import random
 import tracemalloc
 from collections.abc import Callable

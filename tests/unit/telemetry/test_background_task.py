@@ -1,7 +1,5 @@
 """Work that begins before anybody waits for it."""
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import CancelledError
 

@@ -1,7 +1,5 @@
 """The file of the diagnostic log is bounded and private, and no line has a secret."""
 
-from __future__ import annotations
-
 import logging
 from pathlib import Path
 

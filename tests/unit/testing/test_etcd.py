@@ -1,7 +1,5 @@
 """`backstay.testing.Etcd` and its fixtures: there at once, kept or temporary, killed and started again, with certificates."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

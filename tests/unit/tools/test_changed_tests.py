@@ -1,7 +1,5 @@
 """`make check` finds the unit tests of a changed file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

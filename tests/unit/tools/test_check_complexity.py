@@ -1,7 +1,5 @@
 """The limit on complexity refuses new functions, and its list of exceptions only shrinks."""
 
-from __future__ import annotations
-
 from tools.check_complexity import HIGHEST, breaches, complex_functions
 
 

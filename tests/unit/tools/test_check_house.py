@@ -1,7 +1,5 @@
 """The house rules find what they are for, and nothing else."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

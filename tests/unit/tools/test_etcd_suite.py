@@ -1,7 +1,5 @@
 """The run of etcd's own tests: what the stand-in for `etcd` hands over, and how the output of a test is read."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

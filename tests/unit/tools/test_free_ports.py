@@ -1,7 +1,5 @@
 """The ports that the tests give to their servers."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

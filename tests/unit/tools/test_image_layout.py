@@ -1,7 +1,5 @@
 """The image layout: the same files give the same digest, and what is not what its name says is not unpacked."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

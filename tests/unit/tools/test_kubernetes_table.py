@@ -1,7 +1,5 @@
 """The tool that makes the table of Kubernetes' types: modules read, releases merged, and the shipped table held against modules."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

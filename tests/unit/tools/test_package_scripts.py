@@ -1,7 +1,5 @@
 """The scripts of the packages, run by a real shell in the order of dpkg: an upgrade pauses the timers, and only those that ran."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The table of test peers: what it accepts, where it puts things, and what it says when something is not there."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """One command names a version everywhere, and a fork's own addresses with it."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The .deb of a small tree, and the signature of a small release: what the tools of every Debian say about them."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

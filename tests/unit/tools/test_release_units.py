@@ -1,7 +1,5 @@
 """The units in the packages do what those of `deploy systemd` do, for any cluster."""
 
-from __future__ import annotations
-
 from tools.release.units import template_units
 
 

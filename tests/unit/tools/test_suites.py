@@ -1,7 +1,5 @@
 """Every test is in a suite, each suite has its command, and the soak ends when its time is over."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

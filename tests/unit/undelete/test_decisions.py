@@ -1,7 +1,5 @@
 """The decisions of `kube lost`, `kube history` and `kube restore` that need no cluster and no repository."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """`decide` on every state of one and three members, and on a sample of five. The model knows the truth."""
 
-from __future__ import annotations
-
 import itertools
 import random
 import sys

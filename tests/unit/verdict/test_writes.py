@@ -1,7 +1,5 @@
 """Cases that the model lacks: compactions, terms, files that cannot be read, missing hashes, and a learner's links."""
 
-from __future__ import annotations
-
 from array import array
 from dataclasses import replace
 from typing import Any

@@ -5,8 +5,6 @@ on this host. The user and password for the server are in BACKSTAY_SMTP_USER and
 TLS, or to this host.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import smtplib

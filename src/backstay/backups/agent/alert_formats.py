@@ -1,7 +1,5 @@
 """The request that each kind of web hook expects for a `Message`."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

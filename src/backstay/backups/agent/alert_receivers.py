@@ -10,8 +10,6 @@
 An address may contain a secret, so messages name only its host.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shlex

@@ -4,8 +4,6 @@ backstay.toml is readable by every user, and is often kept in git or in a Config
 forge alerts, and the arguments of a program may contain a token, so these receivers are stored in separate files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple

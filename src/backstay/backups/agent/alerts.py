@@ -5,8 +5,6 @@ messages, so that a good backup does not end the alert about a failed drill. A t
 thing again, and has found its opposite.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

@@ -3,8 +3,6 @@
 Only the host that has stored a batch can decrypt its revisions. So it tells them to the other hosts, in a claim.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Builds the `CopyState` of every kind of copy, with and without backstay.toml. A new field gets its value here."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The claims with which hosts agree on one extra backup and one notice. The functions raise the errors of the storage."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 

@@ -7,8 +7,6 @@ with copy.open() as opened:            raises the errors of the storage, before 
     opened.state(now)                  the newest point and its verification, for `status`
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import field, replace

@@ -1,7 +1,5 @@
 """Says in which copies a backup is due, and why. Pure: the caller has looked at the host and at etcd."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta

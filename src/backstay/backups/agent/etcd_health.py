@@ -1,7 +1,5 @@
 """What `run` has last found out about etcd itself. It stands beside the verdict on the backups, and changes no exit status."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 

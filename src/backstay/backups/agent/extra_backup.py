@@ -9,8 +9,6 @@
 The journal of runs learns nothing of this, so no scheduled backup moves.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress

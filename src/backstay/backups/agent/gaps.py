@@ -4,8 +4,6 @@ Each recorded backup names the time of the one before it. If the record lacks th
 file of the record is lost. The time before it is then unknown, and not a gap.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise

@@ -5,8 +5,6 @@ A new file is written completely before the older ones are removed. The agent an
 and keep each other's changes. If no file can be read, the run asks the places for their newest backup instead.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import hashlib

@@ -4,8 +4,6 @@ If the only private keys are on the host that is backed up, losing the host make
 file in the state directory, so that a run and a command never overwrite each other's facts.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """The assessments of the last backups in all copies of a cluster, for `status`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from backstay.backups.agent.destination import CopyState

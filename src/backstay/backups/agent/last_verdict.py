@@ -1,7 +1,5 @@
 """The last verdict that `run` has reached on this host. A run without work exports its troubles, and asks no storage."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from datetime import datetime

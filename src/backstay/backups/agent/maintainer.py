@@ -3,8 +3,6 @@
 A failure at one copy does not stop the others. The report lists all failures, and a run succeeds only if every copy succeeds.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from contextlib import AbstractContextManager

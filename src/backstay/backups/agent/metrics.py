@@ -4,8 +4,6 @@ Most values are times. A query subtracts them from the present time, so an age g
 success is computed from successes alone, so that no failure can change it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, replace
 from datetime import datetime

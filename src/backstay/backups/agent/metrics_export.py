@@ -4,8 +4,6 @@ An error here never fails a run. The file is replaced atomically. A push replace
 and the role. But if an agent does not know the last success of every copy, its push replaces only the metrics that it contains.
 """
 
-from __future__ import annotations
-
 import os
 from base64 import b64encode
 from collections.abc import Callable, Iterable

@@ -3,8 +3,6 @@
 A demonstration can shorten all intervals.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Counts the runs in a row that have found no member of etcd serving. The note exists only during an outage."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from pathlib import Path

@@ -8,8 +8,6 @@ This follows the run, when the snapshot is gone and the backups are recorded, an
 much disk and memory as the cluster's own etcd.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime

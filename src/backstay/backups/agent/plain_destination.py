@@ -4,8 +4,6 @@ They can be restored with age, zstd and etcdutl alone. Backups are deleted after
 good one. Several clusters may share a place; the `.json` names the cluster of each backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Computes the state of a place with plain files for `status`: its newest backup, and what is wrong with its backups."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

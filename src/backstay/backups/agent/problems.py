@@ -1,7 +1,5 @@
 """The problems that a run has met, as values. Alerts write them as text, and `status` shows those that only this host knows."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import field, replace
 

@@ -3,8 +3,6 @@
 Every repository gets them, because the one that has failed may never answer again. If it does, it gets them then.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Iterable, Iterator, Sequence

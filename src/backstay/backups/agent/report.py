@@ -1,7 +1,5 @@
 """Compares what was promised to a cluster with what its record says has happened, in a period. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """A report in words. The terminal and the web page show the same sentences."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import time, timedelta

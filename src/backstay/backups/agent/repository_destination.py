@@ -4,8 +4,6 @@ An agent opens it without an identity, makes points, and verifies them up to `in
 today and deletes old points. A maintainer opens it with an identity, so it can rebuild all points and merge runs too.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager

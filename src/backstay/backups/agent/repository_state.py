@@ -1,7 +1,5 @@
 """Computes the state of a repository for `status`: its newest point, and the results of verification."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Collection, Iterator, Sequence
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ An agent cannot read its own repositories, because it has no identity. So this r
 snapshot.
 """
 
-from __future__ import annotations
-
 import random
 
 from backstay.backups.agent.repository_destination import Tools

@@ -5,8 +5,6 @@ does not stop a run, because many backups expire at once after a pause. Instead,
 the oldest first.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Collection, Sequence
 from datetime import datetime

@@ -10,8 +10,6 @@
 If a place fails, the report has its error, and the run continues. `due` says when it is tried again.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager

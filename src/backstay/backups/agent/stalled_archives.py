@@ -1,7 +1,5 @@
 """Finds archives that have stopped without reporting it, for example because their process has ended."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from functools import partial

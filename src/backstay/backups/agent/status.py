@@ -5,8 +5,6 @@ A finding is a *trouble* if backstay.toml promises something that does not hold,
 verification always comes with its date and the programs that reached it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import field, replace
 from datetime import datetime, timedelta

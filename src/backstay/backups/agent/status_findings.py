@@ -1,7 +1,5 @@
 """The findings of the verdict in `status`, each with its remedy and its way to an alert."""
 
-from __future__ import annotations
-
 from backstay.errors.findings import Alert, Route, Severity, declare
 
 ADD_MAINTAIN = (

@@ -1,7 +1,5 @@
 """The verdict in a few words, for lists of clusters: on a terminal, in the console and in reports."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

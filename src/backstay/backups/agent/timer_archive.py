@@ -9,8 +9,6 @@ This is a default, so it must never make things worse. Whatever fails is only no
 shows. `unsaved_changes` makes it a trouble only after an hour.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import threading

@@ -4,8 +4,6 @@ The functions `of_...` find the troubles of one topic of `alerts` in the report 
 that the run has no news. Each finding names its alert in its declaration, with a `Route`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime

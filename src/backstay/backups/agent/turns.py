@@ -7,8 +7,6 @@
 In doubt, two backups are better than none: a host that cannot read or write these notes makes its backup.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta

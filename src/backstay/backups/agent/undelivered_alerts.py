@@ -3,8 +3,6 @@
 Each has a file in the state directory, until a message reaches it. All clusters of a host share these files.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

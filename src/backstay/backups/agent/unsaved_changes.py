@@ -3,8 +3,6 @@
 Only a host that runs the timer can tell an archive that has stopped from an etcd without changes. Elsewhere, that is unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime, timedelta
 

@@ -4,8 +4,6 @@ Each place gives its copy another id. Copies belong together if they have the sa
 because a run gives the time of its one snapshot to all places.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence

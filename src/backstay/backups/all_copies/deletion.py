@@ -1,7 +1,5 @@
 """The plan for deleting backups by hand in one place: what stops it, and where their records remain (decision 0100)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime

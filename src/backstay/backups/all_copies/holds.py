@@ -1,7 +1,5 @@
 """A hold and its copies in several places. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass

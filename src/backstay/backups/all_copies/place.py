@@ -1,7 +1,5 @@
 """The interface of an open repository or folder, for the commands that work on all copies of a backup."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

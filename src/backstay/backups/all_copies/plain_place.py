@@ -1,7 +1,5 @@
 """A folder or bucket of plain files as a `Place`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace

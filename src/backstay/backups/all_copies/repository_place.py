@@ -1,7 +1,5 @@
 """A repository as a `Place`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 etcd blocks all writes while it reads a backlog for a watch. A snapshot blocks none, but it sends the whole database.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

@@ -1,7 +1,5 @@
 """The tail of the archive, which is the changes that are not in a batch yet, and the cutter, which writes them as a batch."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

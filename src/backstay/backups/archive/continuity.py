@@ -4,8 +4,6 @@ The revision number alone proves nothing: a restored etcd has the same address a
 numbers. So each new watch begins with the last known revision, which etcd must send again, byte for byte.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.backups.archive.root_backup import End, hash_of

@@ -4,8 +4,6 @@ The batches stay on this host until the next backup, and a restore must read all
 would grow for ever. Usually `backstay run` or a timer makes backups more often, and this thread does nothing.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 

@@ -9,8 +9,6 @@ Changes that are not in a batch yet are only in memory. After a crash, the follo
 follower never writes to etcd, compacts it, or creates a lease.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress

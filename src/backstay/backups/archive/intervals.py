@@ -1,7 +1,5 @@
 """How often the archive does each of its jobs."""
 
-from __future__ import annotations
-
 from backstay.runtime.quick_dataclass import dataclass
 
 

@@ -4,8 +4,6 @@ The spool has a copy of each slot, because a backup of the same day records the 
 key would have other bytes.
 """
 
-from __future__ import annotations
-
 from backstay.backups.archive.spool import Spool
 from backstay.backups.archive.storage_requests import size_in, sizes_in, store_again
 from backstay.blobs.interface import read_all

@@ -5,8 +5,6 @@ last batch decides. If etcd has compacted its revisions, all batches are compare
 `history.break_check` then holds the last backup.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress

@@ -4,8 +4,6 @@ A member that lags behind looks like a member without new changes. So the watch 
 `seconds`. The watch and the notes of one connection end together, because the next connection may reach a restored etcd.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping, Sequence
 from functools import partial

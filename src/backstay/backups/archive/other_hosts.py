@@ -4,8 +4,6 @@ Of several hosts, the one whose batches follow the latest backup keeps the archi
 so a backup by a laptop, or by an earlier release, does not end the archive.
 """
 
-from __future__ import annotations
-
 from backstay.backups.archive.root_backup import Root
 from backstay.blobs.interface import BlobStore, list_after
 from backstay.repository import object_names

@@ -5,8 +5,6 @@ that was acknowledged before the second began, and no write that began after its
 taken, however the clock of the host jumps.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

@@ -8,8 +8,6 @@ makes, and can compare its records with them. The file contains no keys and no v
 Within a lineage, the sequence orders the roots. `number` orders lineages: each file has a higher one than all files before it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json

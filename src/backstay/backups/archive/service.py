@@ -4,8 +4,6 @@ Every hour the repository is opened again, so that the follower learns of change
 the repository cannot be opened, the follower continues with the one that is open, and the spool keeps what cannot be sent.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Callable, Iterator

@@ -12,8 +12,6 @@ this key is deleted, nobody can decrypt the batches of that day in this director
 The order of the batches follows from their notes, never from times.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import threading

@@ -4,8 +4,6 @@ The follower writes a batch every few seconds, so a backup waits until the batch
 follower, or if that takes too long, the backup is made without these records, and the batches stay in the repository.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path

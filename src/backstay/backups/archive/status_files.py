@@ -5,8 +5,6 @@
 `backstay run` publishes the numbers as metrics, even if another process writes the archives. `backstay status` shows the problem.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Mapping

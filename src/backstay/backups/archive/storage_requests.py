@@ -1,7 +1,5 @@
 """Requests for single objects of a storage, which the sender makes for batches and for key slots."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection, Sequence
 from itertools import groupby

@@ -8,8 +8,6 @@ With an EncryptionConfiguration, the store's values look like those that an API 
 names. An ordinary read tells them apart: the store decrypts only its own values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from backstay.backups.archive.continuity import HistoryEndsError

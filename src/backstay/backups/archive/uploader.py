@@ -10,8 +10,6 @@ further batches after that backup, and the follower restarts the archive with a 
 Every few seconds, a listing shows whether the storage has lost a batch of the spool or cut it short. Such a batch is sent again.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import Counter

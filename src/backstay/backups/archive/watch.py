@@ -5,8 +5,6 @@ etcd sends each revision to a watch that has caught up before it answers the wri
 of any size needs a few MiB.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Judges a backup while it is made. Every result is only a finding, because a poor backup is better than none."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """An `Assessment` in words."""
 
-from __future__ import annotations
-
 from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.errors.suggest import advice
 from backstay.formats.assessment import Answer, Assessment

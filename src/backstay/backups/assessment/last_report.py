@@ -1,7 +1,5 @@
 """What this host has found about its last backup in each copy."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 The host alone cannot show such a loss: without its manifest, no flag of the API server names a missing file.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ For the values of this host's API server, only the file that its flag names coun
 For the values of an API server on another host, any stored copy of its EncryptionConfiguration will do.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Symbolic links are stored as links. If a setting names a link, its target is stored too.
 """
 
-from __future__ import annotations
-
 import grp
 import hashlib
 import os

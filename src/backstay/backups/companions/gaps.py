@@ -1,7 +1,5 @@
 """Compares the companions of a configuration with this host: what would a restore lack? `config init` and `status` ask."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

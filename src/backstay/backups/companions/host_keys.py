@@ -1,7 +1,5 @@
 """The EncryptionConfiguration with which the API server of this host starts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from backstay.backups.companions.paths import ENCRYPTION

@@ -3,8 +3,6 @@
 This module has only the table, because every command that reads backstay.toml loads it. `places` finds the files on a host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple

@@ -4,8 +4,6 @@ Wherever a flag, a mount or a setting says where a file is, the place comes from
 names. If several places match a file, the first decides its kind. This module reads settings, but no keys and no certificates.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import posixpath

@@ -5,8 +5,6 @@ the certificates and tokens of the control plane, a second copy, and the right r
 Without an identity, the contents of the backup cannot be checked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Which companions a control plane lives on, and whether their content can still serve it. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import PurePosixPath

@@ -6,8 +6,6 @@ deletes what the source has deleted. Runs that no point needs are not copied, no
 one place. Called by `run`, and by `copy --dry-run`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Set
 from dataclasses import dataclass
 

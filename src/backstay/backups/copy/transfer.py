@@ -5,8 +5,6 @@ name them. So an interrupted copy lists only complete points, and the next call 
 or deleted.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress

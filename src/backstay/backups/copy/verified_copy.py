@@ -5,8 +5,6 @@ is corrupt on both sides is copied as it is and reported, because users must be 
 intact frames of a corrupt run can still be read.
 """
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import re

@@ -9,8 +9,6 @@ The result depends on the source alone, so it is computed once for all repositor
 again, and raises an error if that fails too.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Hashable
 from concurrent.futures import Future, ThreadPoolExecutor

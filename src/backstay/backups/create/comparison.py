@@ -1,7 +1,5 @@
 """Sets up the `BreakCheck` of a backup in a repository, with what this host's state has besides its fingerprints."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

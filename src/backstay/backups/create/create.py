@@ -3,8 +3,6 @@
 `create_backup` and `_commit` are the outline, and the steps follow them in their order.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterable
 from dataclasses import replace

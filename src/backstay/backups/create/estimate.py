@@ -3,8 +3,6 @@
 Called by `backstay estimate`. It backs up two snapshots into a temporary repository, with the same code as a real backup.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

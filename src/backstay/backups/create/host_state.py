@@ -21,8 +21,6 @@ No file is changed in place: a new one is written completely, then older ones ar
 a host cannot sign backups. Without the file of the last point, its next backup is a full one.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import hashlib

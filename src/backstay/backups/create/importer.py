@@ -9,8 +9,6 @@ the cluster has a point with the same time, even a marked one. If a sweep has de
 An import does not change the state of this host. If two imports run at once, one ends with an error.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 from collections.abc import Callable, Iterable, Iterator

@@ -4,8 +4,6 @@ Called by `backstay init`. At least two recipients can decrypt the backups; one 
 kept offline too. It only signs the list of trusted writers and recipients.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The text of a recovery kit, which a person keeps on paper. It must be enough for a successor who knows nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """The `Ledger` of a repository: its manifests, signed holds and releases. `history.ledger` describes the methods."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Chooses the lineage of a new backup, by how it follows the last ones of this host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The sources of a backup: a proven snapshot of a running cluster, or a store that the user has named."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import field

@@ -1,7 +1,5 @@
 """A recovery leaves its id in etcd's data. So the first backup after it can record it, whichever command and host have made it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta

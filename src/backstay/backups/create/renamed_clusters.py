@@ -4,8 +4,6 @@ Each name has its own lineages and its own promise. Without this step, the forme
 at the time of the renaming would go unnoticed.
 """
 
-from __future__ import annotations
-
 import contextlib
 
 from backstay import errors

@@ -3,8 +3,6 @@
 A hold may have the last backups of several hosts. Each host stores a release for its own, and the hold ends when all have one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from operator import attrgetter
 

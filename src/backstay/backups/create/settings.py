@@ -1,7 +1,5 @@
 """The settings of a cluster's backups, and what a caller may add for a single one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import field
 from datetime import datetime

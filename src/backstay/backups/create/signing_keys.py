@@ -7,8 +7,6 @@
 After an error in step 2 the prepared key is dropped, and after an interruption the next backup activates it.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Collection
 from dataclasses import replace

@@ -4,8 +4,6 @@ A request for a range makes etcd read all its values, whatever the filter is. A 
 this run's archive has read them already, it passes them on, and only the rest is watched.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterable, Sequence

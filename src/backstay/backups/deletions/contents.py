@@ -1,7 +1,5 @@
 """Finds the objects of a deleted namespace or definition: those that `kube restore` would create, as far as keys show that."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 
 from backstay.backups.deletions.log import Contents, Deletion

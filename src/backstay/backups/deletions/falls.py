@@ -3,8 +3,6 @@
 A change does not tell who owned a deleted key. So a fall only causes a backup, which counts by the rule of `history.key_loss`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

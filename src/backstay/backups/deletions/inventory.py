@@ -1,7 +1,5 @@
 """The namespaces and definitions in a running etcd. They are listed only at first, and after a gap in the changes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """What a saved state lacks because of the deletions that a host knows. Every command that hands out a state asks here."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from backstay.backups.deletions.log import Deletion

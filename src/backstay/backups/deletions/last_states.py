@@ -1,7 +1,5 @@
 """Joins the warning about a mass deletion, which a backup has found, with the record that has its last saved state. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

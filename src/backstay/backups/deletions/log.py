@@ -3,8 +3,6 @@
 It has their names, but only hashes of the keys of their objects, and no values. Nothing of it reaches a repository.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """One look at a running etcd: what was deleted since the last one, and what is back."""
 
-from __future__ import annotations
-
 import json
 import logging
 import math

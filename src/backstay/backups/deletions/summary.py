@@ -1,7 +1,5 @@
 """The one answer to "which namespaces and definitions were deleted?", in words and commands. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The Kubernetes Secret with the secret alert receivers, to which backstay.toml in the ConfigMap refers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The agent of one cluster: every path of the host that it reads or writes, and how often it checks whether a backup is due."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Collection, Iterable

@@ -3,8 +3,6 @@
 `resolve.unit_variables` copies them from the shell of the user into the `EnvironmentFile=` of the units.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 

@@ -3,8 +3,6 @@
 They are read from the units themselves, which any release may have written.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from pathlib import Path, PurePosixPath

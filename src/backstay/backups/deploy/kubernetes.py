@@ -12,8 +12,6 @@
 The Helm chart in `deploy/chart` creates the same objects; `tests/parity/test_chart.py` compares them.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from datetime import timedelta

@@ -14,8 +14,6 @@ Distributions mark and taint the nodes with an etcd differently:
 So the pods select nodes by the name of a label, whatever its value is. Nodes with only etcd have no label of a control plane.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath

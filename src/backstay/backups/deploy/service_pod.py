@@ -4,8 +4,6 @@ Claims and Secrets take the place of the node's files. backstay's image has no e
 files. So for a drill, an idle process of etcd's image runs beside backstay, which starts the program of that process.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from backstay.backups.deploy.deployment import Deployment

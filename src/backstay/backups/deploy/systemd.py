@@ -13,8 +13,6 @@ systemd reports a run as failed if its status is not 0. This includes status 3: 
 failure: another run of the same cluster is active.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import timedelta

@@ -4,8 +4,6 @@ The first backup runs in the unit and not in the shell of the user. So it also p
 variables for the storages, the paths that the unit may write to, and the key that signs backups.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path

@@ -8,8 +8,6 @@ refused where it would be a guess:
 * a newer file cannot be read, and may be good.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta

@@ -5,8 +5,6 @@ and the members matter only where the data proves nothing. A large folder does n
 files of each cluster, the one added last and the one with the highest revision.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field

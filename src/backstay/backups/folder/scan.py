@@ -7,8 +7,6 @@
 Only names and beginnings of files are read. The folders may be in a bucket.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

@@ -1,7 +1,5 @@
 """Verifies the snapshot files of a folder, and gives each file one outcome. A file is unread until it has been looked at."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -10,8 +10,6 @@
 Pure. Without a time in the names, the time of the last change of the file counts.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Stores a plain backup within the sequence of `history.break_check`. Its record says what the comparison has found."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from collections.abc import Collection

@@ -9,8 +9,6 @@ The proof on which a backup may expire is in the record of a later one (`history
 `NAME.released` takes its place.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace

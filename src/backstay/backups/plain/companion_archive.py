@@ -1,7 +1,5 @@
 """The companions of a plain backup: an encrypted tar file beside it, which `age -d | tar -x -C /` restores."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from datetime import datetime

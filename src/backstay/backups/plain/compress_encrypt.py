@@ -1,7 +1,5 @@
 """Compresses and encrypts a verified snapshot in one pass, with bounded memory. `zstd`, `age` and `gpg` open the result."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import sys

@@ -3,8 +3,6 @@
 `cleanup` decides which backups are removed. Errors of the storage are raised, because they do not mean that a backup is bad.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 from collections.abc import Collection, Iterable

@@ -3,8 +3,6 @@
 Pure. The time in a name is UTC. Files with other names belong to somebody else and are ignored.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Applies the rules of `history.chain` to plain files: finds the backups that nothing was compared with."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

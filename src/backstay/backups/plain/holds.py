@@ -1,7 +1,5 @@
 """Reads and stores the holds of plain files. `history.holds` has their rules, and `formats.hold_file` their content."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from itertools import groupby

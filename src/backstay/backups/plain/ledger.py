@@ -3,8 +3,6 @@
 A hold is stored before the record that names it. So such a hold is missing only if somebody has removed it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field

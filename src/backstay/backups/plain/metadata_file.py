@@ -8,8 +8,6 @@ Pure. The record is written before its backup, so a backup is never without its 
 protects against accidents, not against somebody who can write to the storage.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -7,8 +7,6 @@
 Earlier releases ignore files with these endings. They would report `NAME.hold` as a loss of data, so that name is only for breaks.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator

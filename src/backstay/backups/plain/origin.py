@@ -5,8 +5,6 @@ and by the name in `backstay.toml`, because clusters that were founded with the 
 earlier releases have neither, so they are compared by member id.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 

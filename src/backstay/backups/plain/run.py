@@ -3,8 +3,6 @@
 Called by `backstay snapshot rotate`. A place that fails does not stop the others; its error is in the report.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple

@@ -4,8 +4,6 @@ If a place is full, old backups are removed there before a second attempt. Calle
 `agent`.
 """
 
-from __future__ import annotations
-
 import hashlib
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The warning about a destination whose backups are gone."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from backstay.errors.findings import Alert, Finding, Route, Severity, declare

@@ -4,8 +4,6 @@ Nothing is destroyed. A damaged file is copied to `quarantine/` before it is rep
 deletion, so its other files stay for as long as the retention rules would have kept it.
 """
 
-from __future__ import annotations
-
 import logging
 from datetime import datetime
 from functools import partial

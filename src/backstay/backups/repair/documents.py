@@ -3,8 +3,6 @@
 A document with a valid signature is never replaced: it may be the right one, and the copy wrong.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise

@@ -13,8 +13,6 @@ Only the absence or the bytes of a file count as damage. An error of the storage
 the backup as it is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

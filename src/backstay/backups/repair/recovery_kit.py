@@ -5,8 +5,6 @@ The root key in the recovery kit takes the place of `backstay.json`. Every check
 a rollback looks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

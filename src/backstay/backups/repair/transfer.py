@@ -5,8 +5,6 @@ with the same time. That snapshot is restored from the other repository and stor
 names the lost backup, whose place in the history it takes. It also gets the holds and the proof of that backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

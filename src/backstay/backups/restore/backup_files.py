@@ -4,8 +4,6 @@ For `doctor` and `recover`. Searches the usual and the specified directories, an
 so the first bytes of a file decide whether it is a snapshot. Changes nothing.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

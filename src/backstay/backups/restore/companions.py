@@ -4,8 +4,6 @@ A person, or `recover` on a new host, moves them to their original places from t
 exist, and existing files do not change. Links are restored as links, but no file is written through a link.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Sequence
 from pathlib import Path

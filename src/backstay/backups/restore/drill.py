@@ -4,8 +4,6 @@ Called by `backstay drill`. The database of one member has no name (`DrillDisk`)
 If something could not be compared, the report says so and the level is not `drilled`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime

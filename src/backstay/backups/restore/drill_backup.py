@@ -3,8 +3,6 @@
 Called by `backstay verify --level drilled`. The point is restored straight into the data directory of the drill (`drill`).
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Hashable
 from dataclasses import replace

@@ -4,8 +4,6 @@ A host may drill several clusters, and a small store says little about a large o
 the size.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import math

@@ -3,8 +3,6 @@
 A recovery from the same bytes, with the same release of etcd, need not start an etcd on a copy.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from pathlib import Path

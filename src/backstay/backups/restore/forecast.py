@@ -4,8 +4,6 @@ Called by `backstay restore --plan`. The keys come from the runs of the point. O
 are decoded. Nothing is written.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

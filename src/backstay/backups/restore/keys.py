@@ -7,8 +7,6 @@ Each transaction fails if one of its keys has changed since the plan. Then it is
 newer is overwritten, and a second run writes only what is still missing.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass

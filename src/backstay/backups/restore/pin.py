@@ -1,7 +1,5 @@
 """Keeps a point from deletion while it is read: pins it, and renews the pin whenever the reader reports progress."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

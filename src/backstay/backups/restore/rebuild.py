@@ -12,8 +12,6 @@ archive is built in the same way. The other buckets are those of the point, beca
 expired since that revision, it is created again: keys that are attached to a missing lease would never expire.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from contextlib import ExitStack, contextmanager
 from pathlib import Path

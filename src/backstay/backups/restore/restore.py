@@ -5,8 +5,6 @@ Called by `backstay restore`. The file gets its name only after it was written a
 snapshot; the rebuilt file becomes their database.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import field, replace

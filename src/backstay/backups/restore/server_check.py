@@ -1,7 +1,5 @@
 """Compares the answers of a real etcd on a restored directory with the values in the restored file. Drill and recover use this."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping

@@ -4,8 +4,6 @@ The file never has a name while it has content, so the kernel deletes it when th
 freed blocks contain unencrypted values until they are overwritten; in memory nothing reaches a disk, unless the machine swaps.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.backups.restore.rebuild import Rebuilt, rebuilt_into

@@ -1,7 +1,5 @@
 """Verifies the points of a repository up to a level (`verify_levels`). If there is an etcd, it also drills the points that pass."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Verifies the archive: all changes after each backup, as far as the next backup does not contain them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.errors.findings import Finding, Severity, declare

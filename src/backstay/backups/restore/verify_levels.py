@@ -12,8 +12,6 @@ problem. Below `coherent`, a run that several points need is read once for each 
 Only errors of the storage are raised, because they do not concern the backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial

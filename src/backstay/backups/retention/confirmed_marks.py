@@ -7,8 +7,6 @@ Only such a mark lets a sweep delete a backup that the retention rules keep. A t
 cannot write on the host that deletes. An agent's unit cannot reach the second directory, so it cannot instruct a maintainer.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Iterable

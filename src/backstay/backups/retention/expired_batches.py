@@ -3,8 +3,6 @@
 No commit names deleted batches, because there are ten thousand a day, and no manifest refers to them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 

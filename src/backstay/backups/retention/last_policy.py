@@ -5,8 +5,6 @@
 It explains the marks that were right until the policy became longer. It permits no deletion.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from datetime import timedelta

@@ -5,8 +5,6 @@ plan that a person has read is applied. A scheduled run applies the plan that it
 maintenance was committed after the plan was made. New backups do not matter.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 from collections.abc import Iterable, Mapping, Sequence

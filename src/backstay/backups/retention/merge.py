@@ -11,8 +11,6 @@ whose runs do not fit together, or cannot be read, is reported and left as it is
 killed before step 4, it leaves objects that no manifest names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path

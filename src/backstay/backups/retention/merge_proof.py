@@ -4,8 +4,6 @@ A host remembers the rows that it has merged or proven (`backups.create.host_sta
 identity cannot prove anything, so the replaced runs stay until a host with an identity has proven the merged run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 

@@ -6,8 +6,6 @@ credentials allow deletion. If a storage cannot lock (docs/decisions/0051), noth
 and `extend`, a failure is only a finding, so a backup succeeds without its lock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta

@@ -9,8 +9,6 @@ All slots of an epoch stay as long as a manifest names one of them, because slot
 its epoch in its own header. Unreadable objects stay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 

@@ -5,8 +5,6 @@ to each repository, and these points have different ids. Two such points count a
 because they come from one snapshot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta

@@ -4,8 +4,6 @@ A plan changes nothing. Its hash covers the points to delete, the policy and the
 what a person has read. A new backup changes the hash only if other points or objects can be deleted because of this backup.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence

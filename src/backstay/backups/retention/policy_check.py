@@ -8,8 +8,6 @@ overdue_points   points that should have been deleted days ago
 notice           a warning for commands that list points
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

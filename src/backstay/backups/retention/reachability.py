@@ -10,8 +10,6 @@ manifest counts from the time in it or from the time when it was stored, whichev
 evidence. This module only finds objects; `sweep` deletes them.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -16,8 +16,6 @@ deleted. Objects that the storage has locked stay, and the result lists them; a 
 without a lock is a finding. A point counts as deleted, and is recorded, only after the storage has deleted its files.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import field, replace

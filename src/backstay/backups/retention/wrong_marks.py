@@ -3,8 +3,6 @@
 Only this host's own memory explains a mark. What a commit says about its policy does not count, because a thief can sign anything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Finds the folders with backups that share the disk of a directory. Other hosts write to a share, so backstay.toml lacks some."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

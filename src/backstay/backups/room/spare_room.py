@@ -4,8 +4,6 @@ Another cluster's rules are unknown, so it is given the rules of this one. The f
 and is not checked.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Many credentials may not read them, and many servers do not have them. So a failure means "unknown", and is no error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element, ParseError, fromstring
 

@@ -12,8 +12,6 @@ A user with `s3:BypassGovernanceRetention` can remove a `GOVERNANCE` lock. Nobod
 lock before its date.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from typing import NamedTuple

@@ -7,8 +7,6 @@
 listing has one such name, obstore fails to read the whole page, and the backups on that page would not be found.
 """
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 import os

@@ -6,8 +6,6 @@ The parts of an interrupted upload may stay and cost money. A lifecycle rule of 
 (AbortIncompleteMultipartUpload) deletes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Reads the older versions in a bucket (ListObjectVersions). In a bucket with versions, a DELETE only hides an object."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The known hosts file must always have the host key of the server. `~/.ssh/config
 so asyncssh runs in its own thread, and one connection serves all callers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

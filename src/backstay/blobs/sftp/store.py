@@ -7,8 +7,6 @@ Replacing a blob needs `posix-rename@openssh.com`. SFTP cannot sync a directory.
 may leave a hidden file, which is never listed.
 """
 
-from __future__ import annotations
-
 import builtins
 import contextlib
 import secrets

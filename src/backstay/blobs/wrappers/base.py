@@ -1,7 +1,5 @@
 """A blob store that forwards every call. Wrappers inherit from it and change a few methods."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

@@ -8,8 +8,6 @@ time. If the cache cannot be used, all blocks are read from the storage. A verif
 read the real storage.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """A read-only view of a store, in which some objects come from other stores. It shows a repository as a repair would leave it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.blobs.interface import Blob, BlobStore, Chunks, sorted_by_name

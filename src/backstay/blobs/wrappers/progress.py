@@ -1,7 +1,5 @@
 """A blob store that reports how much is read from it, for progress."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from backstay.blobs.interface import BlobStore, Chunks

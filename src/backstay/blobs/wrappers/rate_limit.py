@@ -1,7 +1,5 @@
 """A blob store with a rate limit, so that a backup does not block the network of the cluster."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Sequence
 

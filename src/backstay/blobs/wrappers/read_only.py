@@ -3,8 +3,6 @@
 Code that gets this store cannot write by mistake, so it needs no special case for a dry run.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """A blob store that writes each request to the diagnostic log, and their number and total time at the end."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import threading

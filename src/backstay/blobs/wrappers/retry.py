@@ -8,8 +8,6 @@ have succeeded: if the name exists at the next attempt, the stored content is co
 the call has succeeded. An interrupted `get` continues at the same offset.
 """
 
-from __future__ import annotations
-
 import logging
 import random
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """`backstay admit`: allow this host to write to the repositories."""
 
-from __future__ import annotations
-
 import os
 import socket
 from pathlib import Path

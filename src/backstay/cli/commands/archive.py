@@ -1,7 +1,5 @@
 """`backstay archive`: store every change of a running etcd within seconds, so that any moment can be restored."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """`backstay backup`: back up the running etcd to every copy now, or add any source to one repository."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

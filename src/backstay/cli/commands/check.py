@@ -1,7 +1,5 @@
 """`backstay check`: test a whole repository without a key."""
 
-from __future__ import annotations
-
 import os
 
 from backstay.backups.restore.verify import verify

@@ -1,7 +1,5 @@
 """`backstay copy`: copy a repository to another place, byte for byte."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime

@@ -1,7 +1,5 @@
 """`backstay defragment`: defragment the members of a running cluster in a safe order, or the data directory of a stopped member."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

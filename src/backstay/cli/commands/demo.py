@@ -1,7 +1,5 @@
 """`backstay demo`: back up a sample cluster, delete a namespace, bring it back, and open the console."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """`backstay doctor`: find out what is wrong with the etcd of this host, name one cause and one next step, and repair it."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`backstay doctor --hosts`: one diagnosis of the cluster, with a row for each host; and one plan that repairs them all."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`backstay doctor --statefulset`: one diagnosis with a row for each pod, and the repair of a full quota."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """`backstay drill`: rehearse the restore of a backup on a real etcd, and report the time of each phase."""
 
-from __future__ import annotations
-
 import functools
 import os
 from dataclasses import replace

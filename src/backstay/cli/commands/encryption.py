@@ -1,7 +1,5 @@
 """`backstay encryption new-key`: makes the key file of an encrypted store, or puts a new key into it."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`backstay estimate`: the storage, the cost and the restore time of a schedule, measured on two snapshots."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """`backstay get`: show one key of a snapshot, a directory, a running etcd or a backup."""
 
-from __future__ import annotations
-
 import base64
 import sys
 from collections.abc import Sequence

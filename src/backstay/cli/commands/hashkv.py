@@ -1,7 +1,5 @@
 """`backstay hashkv`: the hash of all keys at a revision, printed as etcd's tools print it."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

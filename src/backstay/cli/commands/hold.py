@@ -1,7 +1,5 @@
 """`backstay hold`: protect backups from deletion, list the protections, and end them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime

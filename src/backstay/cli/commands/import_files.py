@@ -1,7 +1,5 @@
 """`backstay import`: import a folder of dated backups into a repository."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`backstay init`: create a repository and its keys."""
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

@@ -1,7 +1,5 @@
 """`backstay keys`: list the keys of a snapshot, a directory, a running etcd or a backup."""
 
-from __future__ import annotations
-
 import base64
 import heapq
 import itertools

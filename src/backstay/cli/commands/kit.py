@@ -1,7 +1,5 @@
 """`backstay kit`: list what a restore of a cluster would lack, so that you can add it before you need the restore."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import click

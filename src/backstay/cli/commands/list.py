@@ -1,7 +1,5 @@
 """`backstay list`: the backups and their copies, and the times that the archive covers."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

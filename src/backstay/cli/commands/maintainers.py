@@ -1,7 +1,5 @@
 """`backstay maintainers`: choose which hosts may delete old backups."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path

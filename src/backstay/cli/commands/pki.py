@@ -1,7 +1,5 @@
 """`backstay pki init` creates the certificates of an etcd in kubeadm's layout; `backstay pki show` lists and checks them."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path

@@ -3,8 +3,6 @@
 The next quiz begins with the questions that were answered wrong.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -4,8 +4,6 @@
 present recipients the keys of older backups.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from datetime import datetime

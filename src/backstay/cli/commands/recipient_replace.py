@@ -1,7 +1,5 @@
 """`backstay recipient replace`: make a new recovery kit and new keys, and take all access from the old ones."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`backstay recipient test`: test that the given identities open the backups, and record the result with its date."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

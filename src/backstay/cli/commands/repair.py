@@ -1,7 +1,5 @@
 """`backstay repair`: replace the damaged files of a repository, write off what is lost, and make a full backup."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

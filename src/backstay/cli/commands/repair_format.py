@@ -1,7 +1,5 @@
 """`backstay repair --upgrade-format`: switch a repository to the newest format."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay import errors

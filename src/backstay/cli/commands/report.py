@@ -1,7 +1,5 @@
 """`backstay report`: what was promised against what has happened, from the record in the repositories."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from pathlib import Path

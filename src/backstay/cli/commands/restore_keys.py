@@ -1,7 +1,5 @@
 """`backstay restore-keys`: restore keys that were deleted from a running etcd, while clients continue to write to it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`backstay revoke`: stop trusting a host, from a given backup on."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Sequence

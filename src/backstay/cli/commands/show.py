@@ -1,7 +1,5 @@
 """`backstay show`: show one backup of a repository."""
 
-from __future__ import annotations
-
 from backstay.cli.commands.restore.companions import companion_plain, companions_table
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.output.backups import point_plain, point_rows, summary_rows, verified_cell

@@ -1,7 +1,5 @@
 """`backstay status`: compare the state of each cluster with what backstay.toml promises."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """`backstay status --hosts`: what each host knows about the backups. Only a host sees its own runs, and its own member."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`backstay tag`: add a tag to a backup."""
 
-from __future__ import annotations
-
 import click
 
 from backstay.cli.options.backup_arguments import copies_argument

@@ -1,7 +1,5 @@
 """`backstay verify`: test the backups of a repository up to a level."""
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """`backstay version`: the versions, and whether the Rust extension runs."""
 
-from __future__ import annotations
-
 import platform
 
 import backstay

@@ -7,8 +7,6 @@
 Each class completes the line before click parses it, so the commands get a repository as if the user had typed it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Collection, Sequence

@@ -1,7 +1,5 @@
 """The option --hosts, and the connections that it asks for."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Collection, Iterator

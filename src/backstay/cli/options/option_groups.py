@@ -8,10 +8,9 @@ object that a decorator above has added, and gets its value. `Command.invoke` ca
 family needs are not passed to the body.
 """
 
-from __future__ import annotations
-
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from annotationlib import Format
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import click
@@ -49,11 +48,16 @@ def made(function: object, arguments: Mapping[str, Any]) -> dict[str, Any]:
         return dict(arguments)
     values, taken = dict(arguments), set()
     for name, make in reversed(families):
-        wanted = [parameter for parameter in inspect.signature(make).parameters if parameter in values]
+        wanted = [parameter for parameter in _parameters(make) if parameter in values]
         values[name] = make(**{field_name: values[field_name] for field_name in wanted})
         taken |= {name, *wanted}
-    named = inspect.signature(function).parameters
+    named = _parameters(function)
     return {name: value for name, value in values.items() if name in named or name not in taken}
+
+
+def _parameters(function: Callable[..., Any]) -> Collection[str]:
+    """Return the parameter names of `function` without evaluating its annotations, which would import their modules."""
+    return inspect.signature(function, annotation_format=Format.STRING).parameters
 
 
 TYPED = "backstay.typed"

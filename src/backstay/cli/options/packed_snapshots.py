@@ -8,8 +8,6 @@
 Commands that can also open a repository use `Access.unpacking`, which reads the same option --identity.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, ExitStack, nullcontext

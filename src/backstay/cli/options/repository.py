@@ -10,8 +10,6 @@
 @repository_options      -> access: Access       the options for opening a repository, for a command that also accepts other sources
 """
 
-from __future__ import annotations
-
 import functools
 import sys
 from collections.abc import Callable, Iterator, Sequence

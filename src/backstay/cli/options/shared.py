@@ -14,8 +14,6 @@ line counts, whether it stands before or after the command.
     @config_option         -> config: str               (--config); `chosen_file` returns the path of this file
 """
 
-from __future__ import annotations
-
 import functools
 import sys
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@
 with sources.open(source, reporting) as opened:                 a `backstay.sources.Source`
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

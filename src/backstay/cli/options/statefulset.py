@@ -1,7 +1,5 @@
 """The option --statefulset, and those that belong to it."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The times that the archive covers, or that a plan loses, as data and as a table."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.cli.output.json_yaml import Plain

@@ -1,7 +1,5 @@
 """Converts backups to data for JSON and YAML, whose keys are stable, and to rows of text for people."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """What the commands for all copies of a backup say in the same way."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple

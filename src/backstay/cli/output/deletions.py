@@ -1,7 +1,5 @@
 """Deleted namespaces and definitions, as `status` and `kube lost` print them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from operator import attrgetter

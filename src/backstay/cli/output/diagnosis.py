@@ -1,7 +1,5 @@
 """The report of `doctor`: one answer on one screen, the plan of a repair, and the same as data."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ with box characters. Both styles have a centred header and right-aligned cells. 
 right side has one more. `data/etcd/*/snapshot.expect.json` has the tables of five releases. Scripts should read JSON instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum
 

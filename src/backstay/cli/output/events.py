@@ -1,7 +1,5 @@
 """An event as `status`, `run` and `doctor` print it: what has happened, where the data is, and two commands."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from backstay.cli.output.line_wrap import paragraph

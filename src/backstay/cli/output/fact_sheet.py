@@ -1,7 +1,5 @@
 """The fact sheet of `doctor` on a screen, and as data."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterator, Sequence
 from itertools import groupby, zip_longest

@@ -4,8 +4,6 @@ The most severe findings come first; findings of the same severity keep their or
 the table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.cli.output.json_yaml import Plain

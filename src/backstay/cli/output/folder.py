@@ -1,7 +1,5 @@
 """The files of a folder of snapshots with their outcomes, for `list`, `verify` and `snapshot verify`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Bytes are refused: the caller must decide whether they are text, base64 or hex.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import fields, is_dataclass

@@ -4,8 +4,6 @@ Inside `fitted()`, tables, pairs and sentences keep to the width of the terminal
 directory, as in a lab, paths in this directory are printed as relative paths. Output to files and pipes has whole lines and paths.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """The command that starts the backups, after backstay.toml was written or changed."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path

@@ -9,8 +9,6 @@
 Pure. The caller chooses colours.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections import Counter

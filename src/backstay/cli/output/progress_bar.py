@@ -1,7 +1,5 @@
 """The progress bar of a terminal, drawn by rich. `Reporting.watch` imports this module only when a bar is needed."""
 
-from __future__ import annotations
-
 from rich.console import Console, RenderableType
 from rich.progress import (
     BarColumn,

@@ -1,7 +1,5 @@
 """The text of `backstay report`: one sentence, the promises, and what went wrong."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.backups.agent.report import Event, Report

@@ -3,8 +3,6 @@
 `reporting_options` makes the `Reporting` of a command. `cli/error_handler.py` prints errors.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

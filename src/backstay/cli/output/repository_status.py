@@ -1,7 +1,5 @@
 """Reads the state of one repository, and prints its notes and warnings. `status` and the console use it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from backstay import errors

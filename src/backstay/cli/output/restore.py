@@ -1,7 +1,5 @@
 """The texts that `restore` and `snapshot restore` share. A file, a folder and a repository end with the same sentences."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

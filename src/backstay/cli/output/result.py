@@ -1,7 +1,5 @@
 """Prints the result of a command in the chosen format."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable
 

@@ -1,7 +1,5 @@
 """The text of `backstay status`: the verdict first, then the facts, on one screen."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """The fields of `backstay status` in JSON and YAML."""
 
-from __future__ import annotations
-
 from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.problems import Problem

@@ -1,7 +1,5 @@
 """Adapts a suggested command to this host: sudo may not find backstay, or may not be installed."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

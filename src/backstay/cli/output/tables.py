@@ -4,8 +4,6 @@ A file or a pipe gets the whole table. On a terminal (`line_wrap.fitted`), cells
 wide loses columns. Widths count terminal cells, so East Asian names stay aligned. `etcd_tables.py` draws etcd's own tables.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum

@@ -5,8 +5,6 @@ long lists (`Printed`, `painted`). Data formats keep their bytes in files and pi
 output must equal that of etcdctl.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Mapping

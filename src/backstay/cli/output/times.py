@@ -1,7 +1,5 @@
 """Times in the output of commands: exact for programs and pipes, and as people say them on a terminal and in sentences."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from backstay.cli.output.tables import Cell

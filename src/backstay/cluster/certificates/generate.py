@@ -4,8 +4,6 @@ The extensions are those of kubeadm's certificates. Subject and authority key id
 require them, such as the default context of Python 3.13. Private keys have the traditional PEM formats of kubeadm.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Callable
 from dataclasses import dataclass

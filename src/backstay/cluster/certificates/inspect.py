@@ -4,8 +4,6 @@
 etcd. Each key is compared with its certificate, and then forgotten.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

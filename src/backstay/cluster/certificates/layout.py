@@ -10,8 +10,6 @@ This module only computes paths and flags. etcd's server certificate is also a c
 connects to etcd's gRPC port as a client.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -5,8 +5,6 @@ interrupted run, so a certificate is created for this key. A certificate without
 that do not match each other are refused before anything is written.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from dataclasses import dataclass, replace

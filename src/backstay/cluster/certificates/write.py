@@ -4,8 +4,6 @@ Keys are written before their certificates. After an interrupted run, some keys 
 missing certificates.
 """
 
-from __future__ import annotations
-
 from backstay.cluster.certificates import generate
 from backstay.cluster.certificates.generate import Entropy, Issuer, PrivateKey, Validity
 from backstay.cluster.certificates.layout import AUTHORITY, KINDS

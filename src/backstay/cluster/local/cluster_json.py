@@ -9,8 +9,6 @@ all files in the directory of `cluster.json`, with one exception: if an existing
 in its place and belongs to the first member.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ It removes only files that `cluster up` has created. A data directory that exist
 too.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -8,8 +8,6 @@ old place until the cluster is purged. `DIR/2.emptied` means that member 2 must 
 votes and entries that it acknowledged.
 """
 
-from __future__ import annotations
-
 import signal
 from dataclasses import dataclass
 from pathlib import Path

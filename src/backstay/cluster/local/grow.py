@@ -6,8 +6,6 @@
 Each step first checks whether it is already done, so an interrupted run can be continued.
 """
 
-from __future__ import annotations
-
 from backstay.cluster.local.cluster_json import LocalMember
 from backstay.cluster.local.members import Starter
 from backstay.cluster.local.next_command import whole_members

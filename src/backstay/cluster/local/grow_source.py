@@ -4,8 +4,6 @@ It refuses the directory of a cluster with several members, because one member m
 a directory that a server uses, that is damaged, or that needs a newer release of etcd than `program`. Only `close_gaps` writes.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

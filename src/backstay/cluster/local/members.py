@@ -1,7 +1,5 @@
 """Starts the members of a cluster and waits for them; creating, growing and restarting a cluster share this code."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import dataclass
 

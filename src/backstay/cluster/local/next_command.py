@@ -1,7 +1,5 @@
 """Chooses the command to run next if members of a cluster on this machine do not run, or have lost their data."""
 
-from __future__ import annotations
-
 from backstay.cluster.local.cluster_json import LocalCluster, LocalMember
 from backstay.errors.suggest import OWN, suggest
 from backstay.runtime import file_status

@@ -4,8 +4,6 @@ It reads the source and looks for free ports, but changes nothing. If the direct
 continues, and contradicting options are refused.
 """
 
-from __future__ import annotations
-
 import contextlib
 import random
 import socket

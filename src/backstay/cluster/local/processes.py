@@ -9,8 +9,6 @@ If a command is interrupted after starting a member and before writing this file
 finds the process by its program and its --data-dir, which only one etcd at a time can use.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

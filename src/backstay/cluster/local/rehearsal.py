@@ -5,8 +5,6 @@ and clients need certificates that exist only in the scratch directory, so other
 the loopback ports. The members end with the block, and also if this process is killed.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

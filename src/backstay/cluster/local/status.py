@@ -1,7 +1,5 @@
 """The state of the members of a cluster on this machine, and whether their processes run."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Every step first checks whether it is already done, so `bring_up` does all three
 started keep running: `down` ends them, and another `up` continues.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """Finds the page for an address: `/CLUSTER`, `/CLUSTER/objects`, and so on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from http import HTTPStatus
 

@@ -1,7 +1,5 @@
 """One backup: what it is, who made it, how far it was verified, and the commands that restore it."""
 
-from __future__ import annotations
-
 from itertools import takewhile
 
 from backstay.console.backup_summary import failed_ids, proof

@@ -1,7 +1,5 @@
 """The backups of a cluster: whether the newest backup is good, the times without backups, and whether the promise is kept."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The list behind a number of the page *Changes*: all objects or keys with one kind of change, 100 at a time."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """The changes of an etcd without Kubernetes between two moments: deleted, changed and new keys."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Any, NamedTuple

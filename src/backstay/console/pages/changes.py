@@ -1,7 +1,5 @@
 """The changes between two moments: first the deleted objects, by kind, with the command that brings them back."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """All clusters, the worst first, each with the verdict about its backups."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial

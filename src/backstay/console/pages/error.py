@@ -1,7 +1,5 @@
 """The page for an error, with the navigation and the scale of other pages if they can be shown in spite of the error."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """One key at a moment: its value beside its previous value, and all its versions."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple

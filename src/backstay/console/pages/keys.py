@@ -1,7 +1,5 @@
 """The keys of an etcd at a moment, with the beginning of each value; deleted keys too if the visitor asks for them."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence

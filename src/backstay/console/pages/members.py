@@ -1,7 +1,5 @@
 """The members of a running etcd: which one leads, which ones do not answer, and their alarms."""
 
-from __future__ import annotations
-
 from backstay.console.member_summary import member_row, members_heading
 from backstay.console.request_context import RedirectRequired, Visit
 from backstay.console.responses import Answer, Output

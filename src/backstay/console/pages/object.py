@@ -1,7 +1,5 @@
 """One Kubernetes object at a moment: its YAML with the writer of each line, its versions, and the difference of two versions."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The Kubernetes objects at a moment, by namespace and kind, 100 at a time; and the search for a name, a label or a text."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import datetime

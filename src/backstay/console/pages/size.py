@@ -1,7 +1,5 @@
 """Sizes in etcd: tiles by kind, split into existing objects and old versions, and the commands that shrink the database."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 from typing import NamedTuple

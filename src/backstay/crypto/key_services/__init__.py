@@ -8,8 +8,6 @@ call is bound to the id of the repository and the epoch, so that no slot can rep
 from the signed trust document, never from a slot: anybody with write access to the storage could have written the slot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Protocol
 

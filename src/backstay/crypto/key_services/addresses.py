@@ -1,7 +1,5 @@
 """Parses the text of a recipient that is a key of a service."""
 
-from __future__ import annotations
-
 from backstay.crypto.key_slots import AGE
 
 VAULT_TRANSIT = "vault-transit"

@@ -7,8 +7,6 @@ the credentials. `AWS_ENDPOINT_URL_KMS` sets another address, and `AWS_CA_BUNDLE
 the permission `kms:Encrypt`, and a restore needs `kms:Decrypt`.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json

@@ -1,7 +1,5 @@
 """Sends a POST to a key service. Plain http is allowed only to this host."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

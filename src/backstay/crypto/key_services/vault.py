@@ -9,8 +9,6 @@ The slot is the ciphertext of Vault. The associated data is `backstay REPOSITORY
 with Vault's own client. A backup needs the capability `update` on `MOUNT/encrypt/KEY`; a restore needs it on `MOUNT/decrypt/KEY`.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json

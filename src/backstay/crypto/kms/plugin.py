@@ -5,8 +5,6 @@
 Requests and responses are protobuf bytes, which the caller encodes and decodes.
 """
 
-from __future__ import annotations
-
 from urllib.parse import urlsplit
 
 import grpc

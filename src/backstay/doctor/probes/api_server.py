@@ -1,7 +1,5 @@
 """Asks the API server of this host whether it is ready: directly, and at the address that kubectl uses."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from backstay.doctor.facts import ApiServerFacts, Facts

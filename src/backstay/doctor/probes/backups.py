@@ -4,8 +4,6 @@ The backups that this host has made are compared by their fingerprints. A file t
 so it counts only if it has this host's certificate authority, or if it lists this member and etcd is empty.
 """
 
-from __future__ import annotations
-
 import contextlib
 import heapq
 from collections.abc import Callable, Collection, Iterable

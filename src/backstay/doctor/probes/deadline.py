@@ -1,7 +1,5 @@
 """Runs the probes of `doctor` side by side, with one deadline for all."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

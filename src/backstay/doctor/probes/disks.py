@@ -1,7 +1,5 @@
 """Reads the disks under etcd's data: their space and mounts, modes and owners of the files, read errors, and the time of a sync."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

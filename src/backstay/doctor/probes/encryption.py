@@ -1,7 +1,5 @@
 """Checks whether the API server's EncryptionConfiguration decrypts etcd's values, and finds the missing keys in the backups."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 from collections import defaultdict

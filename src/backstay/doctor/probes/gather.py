@@ -1,7 +1,5 @@
 """Runs all probes for a host, a data directory or a snapshot, and assembles the facts."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ At its default verbosity, the kubelet logs no failed probe. It only reports an E
 show that.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

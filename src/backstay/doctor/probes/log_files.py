@@ -5,8 +5,6 @@ systemd, k0s, k3s           the journal of the unit
 all                         the file that --log-outputs or StandardOutput= names
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Reads the machine: which etcd it has, its processes and units, etcd's program, the API server and the certificates."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -4,8 +4,6 @@ The running members do not list a member that a recovery has left behind. So the
 its database, its API server, its last recovery and its last backups.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Connects to the other members as etcd does. Only that shows whose certificate is wrong: a log has lines about both sides."""
 
-from __future__ import annotations
-
 import socket
 from concurrent.futures import ThreadPoolExecutor
 

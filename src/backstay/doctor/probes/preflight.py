@@ -1,7 +1,5 @@
 """Asks `recover` whether it accepts this host, with the function that `recover` calls before each plan. Changes nothing."""
 
-from __future__ import annotations
-
 from backstay import errors
 from backstay.doctor.facts import Facts, Refusal
 from backstay.doctor.probes.machine import last_recovery

@@ -1,7 +1,5 @@
 """Finds the control-plane files that this host has lost since its last backup, and the backup that contains them."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection, Mapping
 

@@ -4,8 +4,6 @@ Database, log and raft snapshots are read separately, so that damage in one does
 compared, as etcd does at its start.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Takes the vital signs of the members that answer: their metrics, the times of a few reads, and this host's log."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import re

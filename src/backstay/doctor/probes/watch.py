@@ -1,7 +1,5 @@
 """The few facts that the watch of `run` needs. Unlike `gather`, it reads no data, and makes no member compute a hash."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -3,8 +3,6 @@
 kubeadm, cfssl, easy-rsa, etcdadm and kubespray leave that key beside the certificates. Without it, there is no repair.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta

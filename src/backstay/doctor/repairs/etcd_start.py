@@ -4,8 +4,6 @@ A slow host takes minutes to start etcd, and giving up too early would undo a ri
 answer, or cannot be examined is a reason to wait, and a message from before the repair is no evidence.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 

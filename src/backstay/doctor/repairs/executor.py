@@ -10,8 +10,6 @@
 Each step is in the journal before it begins, so a process that is killed leaves a repair that the next one can finish.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import logging

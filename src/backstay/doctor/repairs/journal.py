@@ -4,8 +4,6 @@ The lines have the form of a recovery's journal, and both share one lock. The di
 of `recover` refuse a journal whose task they do not know.
 """
 
-from __future__ import annotations
-
 import contextlib
 from pathlib import Path
 from typing import Any, NamedTuple

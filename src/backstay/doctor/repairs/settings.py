@@ -5,8 +5,6 @@ reads the result as discovery reads the host, and keeps an edit only if exactly 
 stay. If no edit passes, there is no repair.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

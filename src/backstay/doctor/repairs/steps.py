@@ -4,8 +4,6 @@ So a step can be shown, written to the journal, and undone by another process. A
 `apply` and `undo` can be repeated, and `undo` also works if `apply` has not run.
 """
 
-from __future__ import annotations
-
 import contextlib
 import difflib
 import itertools

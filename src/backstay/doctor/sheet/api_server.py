@@ -1,7 +1,5 @@
 """The rows of kubectl and of the API server."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from backstay.doctor.facts import ApiServerFacts, Facts

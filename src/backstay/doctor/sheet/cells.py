@@ -1,7 +1,5 @@
 """The fact sheet as a value: a cell for each row and each member."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum

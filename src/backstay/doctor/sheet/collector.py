@@ -1,7 +1,5 @@
 """Makes the fact sheet of one host. Units, static pods, containers, the Jobs of a StatefulSet and --endpoints all come here."""
 
-from __future__ import annotations
-
 from backstay.doctor.facts import Facts
 from backstay.doctor.sheet import api_server, data, load, members, process
 from backstay.doctor.sheet.cells import FactSheet

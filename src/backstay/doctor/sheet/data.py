@@ -1,7 +1,5 @@
 """The rows of a member's files: where its data lies, what is in it or left of it, and its certificates and settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 

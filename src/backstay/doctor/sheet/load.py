@@ -1,7 +1,5 @@
 """The rows of a member's load: its syncs, its requests with the processor, and its clients."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

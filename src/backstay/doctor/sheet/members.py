@@ -1,7 +1,5 @@
 """The rows of the members: their answers, their addresses, and the connections between them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from statistics import median
 

@@ -1,7 +1,5 @@
 """The rows of etcd's process: how it runs, what supervises it, how it has last ended, and what it logs."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Decides when a screen shows the fact sheet, and what the sheet makes needless."""
 
-from __future__ import annotations
-
 import re
 
 from backstay.doctor.chain import Fault, Role

@@ -1,7 +1,5 @@
 """Whether the API server lets its administrators in. It reports itself as ready also while it refuses every kubectl."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from backstay.doctor.chain import Link

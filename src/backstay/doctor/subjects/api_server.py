@@ -1,7 +1,5 @@
 """The API server of this host: whether it is ready, looks for etcd at the right address, and trusts etcd's certificate."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

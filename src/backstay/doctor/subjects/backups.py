@@ -1,7 +1,5 @@
 """The backups on this host: the age and the state of the newest one, and where they are kept."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta

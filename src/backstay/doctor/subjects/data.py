@@ -1,7 +1,5 @@
 """The member's own data: whether its database and log are intact, and whether etcd's settings name their directories."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

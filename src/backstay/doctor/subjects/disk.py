@@ -1,7 +1,5 @@
 """The disks under etcd's data: mounts, space, errors and speed, and the modes and owners of the files."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The API server's encryption keys: whether a key for etcd's values is missing, and how to restore it from a backup."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from backstay.backups.assessment import findings as backup_findings

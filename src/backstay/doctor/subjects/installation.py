@@ -1,7 +1,5 @@
 """Which etcd this host has, what doctor could not find out about it, and whether a recovery or a repair is unfinished."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What the kubelet needs to run etcd as a static pod: one valid manifest, a container runtime, and the images."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

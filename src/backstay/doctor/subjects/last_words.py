@@ -3,8 +3,6 @@
 A line is only a trace. It counts while the present state of the host agrees with it, and not after a later start has gone further.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import timedelta

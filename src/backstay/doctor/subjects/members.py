@@ -1,7 +1,5 @@
 """Membership: whether all hosts form one cluster, whether this member belongs to it, and whether its list of members is right."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import combinations

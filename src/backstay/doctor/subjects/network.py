@@ -1,7 +1,5 @@
 """Addresses and ports: whether etcd can listen, whether the members reach each other, and who else can reach etcd."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

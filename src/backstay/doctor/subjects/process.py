@@ -1,7 +1,5 @@
 """etcd's process: whether it runs and answers, and what the machine or its unit denies it."""
 
-from __future__ import annotations
-
 import stat
 from collections.abc import Callable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The quorum: whether the members answer, have a leader, keep up, and hold the same data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The size of the database: its quota and alarms, empty space, compaction, and values that are too large."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Releases of etcd: their known defects, and the data and flags that a release refuses, now or after an upgrade."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

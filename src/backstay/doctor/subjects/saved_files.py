@@ -1,7 +1,5 @@
 """Manifests, certificates and keys that this host has lost, and that one of its backups contains."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterator

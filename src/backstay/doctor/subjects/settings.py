@@ -1,7 +1,5 @@
 """etcd's flags, variables and settings file, judged by the release that will read them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -3,8 +3,6 @@
 No advice here is a recovery. The data is sound, and a restored etcd would meet the same disk, network and clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

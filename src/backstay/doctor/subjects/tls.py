@@ -1,7 +1,5 @@
 """Certificates: their dates, names, keys and issuers, and whether the programs have loaded them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

@@ -4,8 +4,6 @@ One ill member slows all others, so a sign counts only for the member that is it
 like one slow sync. docs/reference/health.md lists the limits.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The counters of a member that tell the causes of a slow cluster apart. etcd 3.4 to 3.7 have them all. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields

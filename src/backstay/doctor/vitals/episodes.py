@@ -1,7 +1,5 @@
 """Places events and counters in time: whether something goes on, repeats itself, or is over. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from enum import IntEnum

@@ -3,8 +3,6 @@
 Their file has the JSON of a `WatchHistory`; docs/formats/etcd-history.md describes it
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The metrics of a member that only the fact sheet shows. No rule uses them, so the watch does not store them. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass

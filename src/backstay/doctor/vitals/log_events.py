@@ -1,7 +1,5 @@
 """The stalls, elections and restarts in the log of an etcd, in the words of etcd 3.4 to 3.7. Pure."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The vital signs of one member, as a value that can travel between hosts. Times are seconds since 1970."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from statistics import median
 

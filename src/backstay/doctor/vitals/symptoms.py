@@ -3,8 +3,6 @@
 A symptom decides the exit status by itself. This module knows no cause, so that a missing rule never becomes an all-clear.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto

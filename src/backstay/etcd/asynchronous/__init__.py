@@ -9,8 +9,6 @@ while it waits for a watch, no event is lost. `tools/async_client.py` generates 
             async for batch in watcher: ...
 """
 
-from __future__ import annotations
-
 from backstay.etcd.asynchronous.client import AsyncClient
 
 __all__ = ["AsyncClient"]

@@ -1,7 +1,5 @@
 """A connection that the tasks of one event loop share. It does what `transport/connection.py` does for threads."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

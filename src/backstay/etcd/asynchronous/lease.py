@@ -1,7 +1,5 @@
 """Leases, available as `client.lease`, and their renewal for as long as the caller iterates."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

@@ -1,7 +1,5 @@
 """What the asynchronous client needs of asyncio, with the names and arguments of `etcd/threads.py`."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import math

@@ -1,7 +1,5 @@
 """The frames of HTTP/2 that a gRPC client needs (RFC 9113, section 6)."""
 
-from __future__ import annotations
-
 from struct import Struct
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"

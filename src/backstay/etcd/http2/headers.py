@@ -4,8 +4,6 @@ Requests use no dynamic table and no Huffman code, so the same call always has t
 answers.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Mapping
 

@@ -8,8 +8,6 @@
 After each step, the caller must send the bytes in `session.out` to the server. A session is not thread-safe.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping
 from urllib.parse import unquote

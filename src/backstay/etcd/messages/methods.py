@@ -4,8 +4,6 @@
 other call is sent again only if the first attempt certainly sent nothing. The messages of a snapshot stay raw bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum
 

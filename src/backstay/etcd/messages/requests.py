@@ -3,8 +3,6 @@
 This module is pure.
 """
 
-from __future__ import annotations
-
 from typing import TypedDict
 
 from backstay.etcd.messages.results import RangeResult

@@ -3,8 +3,6 @@
 Only the functions `*_of` use etcd's messages.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 Callers of `kv.txn` create them; only this module converts them to etcd's messages.
 """
 
-from __future__ import annotations
-
 from typing import Self, Unpack
 
 from backstay.etcd.messages.requests import FROM_KEY as FROM_KEY

@@ -4,8 +4,6 @@ Both clients use this module. `WatchPosition` guarantees that each event is deli
 come before those of the next.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from enum import IntEnum

@@ -9,8 +9,6 @@ create revision has the lock or is the leader. The others wait until all older k
         ...                     the end of the session deletes lock.key, which releases the lock
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections import deque

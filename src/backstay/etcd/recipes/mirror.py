@@ -5,8 +5,6 @@ many operations. Leases are not copied, because they do not exist in the destina
 unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Puts new keys below one prefix from many clients, at a fixed rate or at full speed, and measures the time of each put."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -4,8 +4,6 @@ etcd counts a lease's time from the moment when it receives a renewal, which is 
 counts from the sending learns of a loss before etcd can give the lease's locks to others.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import time

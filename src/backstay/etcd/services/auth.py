@@ -3,8 +3,6 @@
 Available as `client.auth`. `transport/calls.py` handles the client's own login.
 """
 
-from __future__ import annotations
-
 from backstay.etcd.messages import methods, results
 from backstay.etcd.messages.results import Header, Permission, PermissionType, header_of
 from backstay.etcd.pb import auth_pb2

@@ -3,8 +3,6 @@
 Available as `client.cluster`. A change that may have reached etcd is never sent again automatically.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.etcd.messages import methods, results

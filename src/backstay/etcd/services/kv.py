@@ -3,8 +3,6 @@
 Available as `client.kv`. Reads are linearizable unless `serializable` is set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Unpack
 

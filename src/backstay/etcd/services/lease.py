@@ -1,7 +1,5 @@
 """Leases, available as `client.lease`. The asynchronous client can renew a lease continuously."""
 
-from __future__ import annotations
-
 from backstay.etcd.services.lease_calls import LeaseCalls
 from backstay.text.values import LeaseId
 

@@ -1,7 +1,5 @@
 """The calls about leases that both clients have: grant, revoke, inspect, renew once."""
 
-from __future__ import annotations
-
 from backstay.etcd.messages import methods, results
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import Caller

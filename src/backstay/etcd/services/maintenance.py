@@ -4,8 +4,6 @@ Available as `client.maintenance`. Most calls concern one member: pass its `endp
 used.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 from backstay.etcd.connection_options import Endpoint

@@ -14,8 +14,6 @@ nothing else.
 Worked example: `10 05 1a 02 68 69 22 05 33 2e 36 2e 30` is remaining 5, blob `hi`, version `3.6.0`.
 """
 
-from __future__ import annotations
-
 import functools
 import re
 from collections import deque

@@ -3,8 +3,6 @@
 Available as `client.watch(...)`. Each watch has a stream of its own.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterator

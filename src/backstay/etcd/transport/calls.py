@@ -12,8 +12,6 @@ A write that may have been applied is never sent again. If all endpoints have fa
 tries them again until its deadline: an election or a restart takes a moment.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import time

@@ -4,8 +4,6 @@ This module accepts the same keys and the same irregular files as Go's TLS. The 
 to find out which file is bad.
 """
 
-from __future__ import annotations
-
 import os
 import ssl
 import threading

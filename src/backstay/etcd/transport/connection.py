@@ -1,7 +1,5 @@
 """A connection that several threads share: their calls, and a thread that reads what the server sends."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import selectors

@@ -5,8 +5,6 @@ reason, it tests whether the server uses TLS. If the certificate does not contai
 certificate contains any names. Each of these steps takes at most `etcd.timeouts.PROBE` seconds, and sends no request.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Iterable

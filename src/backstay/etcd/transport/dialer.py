@@ -1,7 +1,5 @@
 """Connects to an endpoint with the user's credentials, and explains a failure. Both clients use it."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint

@@ -5,8 +5,6 @@ addresses are tried side by side, and a connection that was refused or closed at
 from 3.5 on, both clients use the proxy in `HTTPS_PROXY`; if the proxy does not reach the member, they connect directly.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import ipaddress

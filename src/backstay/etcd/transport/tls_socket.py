@@ -4,8 +4,6 @@ TLS runs in memory (`ssl.MemoryBIO`), because one thread reads a connection whil
 socket does not allow that.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 import threading

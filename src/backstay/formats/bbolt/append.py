@@ -6,8 +6,6 @@ The caller may write a new file with all old and new pages, which begins with `m
 old file, and then replaces the older of its two meta pages (`next_meta_page`). Until then, readers find the file unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 

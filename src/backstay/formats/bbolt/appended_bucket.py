@@ -4,8 +4,6 @@
 Only the last leaf may take more items.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from itertools import accumulate, chain, islice
 

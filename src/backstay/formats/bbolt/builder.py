@@ -11,8 +11,6 @@ offset 0, once the rest is on stable storage: until then the file is not a datab
     page 2 ...  leaves and branches of each bucket in name order, then the root bucket's leaf (or tree)
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import TYPE_CHECKING

@@ -7,8 +7,6 @@ sound leaf while it collects findings; a damaged subtree is reported and left ou
 No checksum covers the values: this check cannot detect a changed byte inside a value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import repeat
 from typing import NamedTuple

@@ -10,8 +10,6 @@ bbolt never changes a page in place. It writes a new copy elsewhere and reuses t
 older state of the same keys. The caller, who knows the meaning of the keys, decides which copy counts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The kinds of findings of the bbolt check."""
 
-from __future__ import annotations
-
 from backstay.errors import findings
 from backstay.errors.findings import Severity
 

@@ -30,8 +30,6 @@ A meta page is valid iff magic, version and checksum are right; the valid one wi
     02 00 00 00 00 00 00 00 e6 7d 87 1f 1d 80 59 c7   transaction 2; FNV-1a
 """
 
-from __future__ import annotations
-
 import mmap
 import struct
 from dataclasses import replace

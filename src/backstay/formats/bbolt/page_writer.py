@@ -3,8 +3,6 @@
 `build` decides what is written; this module creates the pages. `builder` does the same with the Rust extension.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 No function reads outside its page; it raises `FormatError` with the absolute offset instead.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.errors import FormatError

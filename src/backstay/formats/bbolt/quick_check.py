@@ -1,7 +1,5 @@
 """Quick checks that accept sound pages. `check` examines all other pages in full."""
 
-from __future__ import annotations
-
 import operator
 
 from backstay.formats.bbolt import layout

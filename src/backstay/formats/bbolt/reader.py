@@ -4,8 +4,6 @@ Use it to get the keys and values of a database. It stops with a `FormatError` a
 Keep the buffer alive and unchanged while you read.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 

@@ -14,8 +14,6 @@ Decoding never depends on the store; `store.apply` executes requests. Encoding g
 requests, and is generated from etcd's `.proto` files.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The encoder writes what etcd's generated code writes: fields in ascending order,
 a member of a oneof, is written whenever it is set, even if it is empty.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import Any, ClassVar, NamedTuple
 

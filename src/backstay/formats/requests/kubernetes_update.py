@@ -8,8 +8,6 @@ a log decodes it as protobuf. In the server, the bytes of the request become the
     1a D {0a E {0a K key}}             failure: get (may be absent)
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from backstay.formats.protowire import varint

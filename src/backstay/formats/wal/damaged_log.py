@@ -12,8 +12,6 @@ If the length of a frame is destroyed too, the next frame is searched for: frame
 consecutive ones with the right checksum cannot be an accident.
 """
 
-from __future__ import annotations
-
 import re
 from array import array
 from collections.abc import Iterable, Iterator

@@ -5,8 +5,6 @@ begins with crc(), metadata(), snapshot(SnapshotRecord(0, 0)); every later segme
 latest state(). No release since 3.4 becomes ready if its log has no state record.
 """
 
-from __future__ import annotations
-
 from backstay.formats import raft
 from backstay.formats.crc32c import extend
 from backstay.formats.raft import HardState, LogEntry

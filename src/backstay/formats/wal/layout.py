@@ -23,8 +23,6 @@ record repeats the value from the end of the segment before it, so that a reader
     0e 00 00 00 00 00 00 82  08 05 10 94 bb c7 ed 0e 1a 04 08 00 10 00 00 00     snapshot {0, 0}, n 14, pad 2
 """
 
-from __future__ import annotations
-
 import mmap
 import re
 import struct

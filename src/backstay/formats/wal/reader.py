@@ -16,8 +16,6 @@ neither in the hard state nor from one entry to the next, and a configuration ch
 An entry replaces all earlier entries with the same or a higher index: a new leader overwrites entries that were not committed.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -9,8 +9,6 @@ An undamaged log is one stretch, unless the member has received a snapshot from 
 The damage after a stretch may hide entries that replaced its last ones. Only the entries up to its own `commit` are final.
 """
 
-from __future__ import annotations
-
 import re
 from array import array
 from bisect import bisect_right

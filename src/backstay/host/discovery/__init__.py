@@ -8,8 +8,6 @@ precedence). It does not load gRPC.
     discovery.chosen.endpoint, discovery.chosen.credentials, discovery.reasons
 """
 
-from __future__ import annotations
-
 from backstay.host.discovery.host_files import FilesOfStoppedHost, HostFiles
 from backstay.host.discovery.installation import (
     Discovery,

@@ -1,7 +1,5 @@
 """Chooses the address at which every command connects to an etcd of this host, and the name that its certificate must have."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Iterable

@@ -3,8 +3,6 @@
 Pure. The readers of systemd units and of static pods call it.
 """
 
-from __future__ import annotations
-
 import itertools
 import posixpath
 import re

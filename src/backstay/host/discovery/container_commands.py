@@ -5,8 +5,6 @@ Pure. `systemd` calls it.
     podman run --name etcd -v /srv/etcd:/data quay.io/coreos/etcd:v3.6.1 etcd --data-dir=/data
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Sequence

@@ -3,8 +3,6 @@
 The addresses in etcd's flags are valid inside that network. On the host, 127.0.0.1:2379 may be another etcd.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The modules that find an installation call this module. It does not parse certificates: an invalid certificate fails on connecting.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple

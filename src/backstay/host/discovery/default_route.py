@@ -5,8 +5,6 @@
                          /32 host LOCAL
 """
 
-from __future__ import annotations
-
 import fcntl
 import re
 import socket

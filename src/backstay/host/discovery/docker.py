@@ -4,8 +4,6 @@ Also finds the programs of Kubernetes that run in this way.
 Docker keeps the settings of each container in /var/lib/docker/containers/ID/config.v2.json, which can be read while docker is down.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import posixpath

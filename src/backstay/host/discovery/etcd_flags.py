@@ -7,8 +7,6 @@ Pure. All three give the same mapping, from the flag's name without the leading 
     listen-client-urls: http://127.0.0.1:2379
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ The root is `/`, the directory where a container has mounted the host, or a test
 others wrote, so they are normalised first: `..` cannot lead out of the root.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fnmatch
 import os

@@ -1,7 +1,5 @@
 """Whether an address, or a backup taken from it, belongs to an etcd of this host. Default names and ids prove nothing. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The other modules of this package make them; the command line, `doctor` and `clu
 that was searched, so this process can open them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import field
 from enum import Enum

@@ -3,8 +3,6 @@
 k0s always uses the same flags, with paths below its own --data-dir; the snap `etcd` uses a settings file.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import posixpath

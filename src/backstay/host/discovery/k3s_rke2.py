@@ -5,8 +5,6 @@ there is an etcd. RKE2 runs etcd as a static pod, and k3s runs etcd inside its o
 etcd's data directory.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple

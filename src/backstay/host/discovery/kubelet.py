@@ -4,8 +4,6 @@ The kubelet runs every regular file in its manifest directory whose name has no 
 runs copies and backups. The kubelet's flags or its configuration file set the directory.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator, Mapping
 

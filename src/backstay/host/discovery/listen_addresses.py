@@ -1,7 +1,5 @@
 """Finds the addresses of this host at which a server listens, in the kernel's own table."""
 
-from __future__ import annotations
-
 import ipaddress
 from pathlib import Path
 

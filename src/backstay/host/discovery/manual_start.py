@@ -1,7 +1,5 @@
 """Describes an etcd that somebody has started by hand: no unit, manifest or container names its settings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path

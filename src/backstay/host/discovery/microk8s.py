@@ -4,8 +4,6 @@ The snap has one file of flags for each of its programs. The API server's --etcd
 kine, which imitates only a part of etcd's API and has no snapshots.
 """
 
-from __future__ import annotations
-
 from backstay.host.discovery import command_lines, etcd_flags, systemd, systemd_unit
 from backstay.host.discovery.default_route import own_address
 from backstay.host.discovery.host_files import HostFiles

@@ -4,8 +4,6 @@ Pure. `static_pod` and `kubelet` call it. The flags hold paths inside the contai
 host. The two paths often differ after a restore, because many guides restore to a new directory and change only the mount.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ A file that exists but cannot be understood becomes a finding, and the search go
 preferred; among several, the order of `InstallationKind` decides.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

@@ -8,8 +8,6 @@ This module executes nothing. It ignores conditions, and reads every line. It re
 variables by their values. The values come from the script, and from the files that the script reads. `systemd` calls this module.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Reads the etcd of a StatefulSet's pod, inside a pod of backstay with the same volumes. The session there writes `FILE` first."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

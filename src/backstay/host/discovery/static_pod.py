@@ -1,7 +1,5 @@
 """Reads etcd's static pod (kubeadm, RKE2, OpenShift), and the address of etcd in the static pod of the API server."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Reads an etcd that systemd runs: its unit, and the settings files that guides and packages create."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -8,8 +8,6 @@ Pure. This module ignores what systemd ignores with a warning: `export NAME=...`
 and a line of a unit that is not UTF-8. Called by `systemd_unit`, which merges files.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

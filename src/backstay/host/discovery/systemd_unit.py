@@ -8,8 +8,6 @@ It reads only the settings that matter for etcd and the kubelet: ExecStart, Envi
 WorkingDirectory=, User=, Group=, LimitNOFILE=, StandardOutput= and Type=. It expands only the common specifiers, such as %i.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Mapping, Sequence

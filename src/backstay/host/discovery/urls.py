@@ -1,7 +1,5 @@
 """The addresses in etcd's settings. Pure. Accepts wrong addresses too, because doctor must describe them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
 from urllib.parse import urlsplit

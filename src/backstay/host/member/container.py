@@ -1,7 +1,5 @@
 """A member in a container that a person or compose has created. backstay stops and starts it, but never creates it again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -13,8 +13,6 @@ The names show the progress: while the restored data has its own name, the excha
 interrupted exchange can be finished or undone from any state.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Finds the members of a host. Only this module chooses between the implementations of `HostMember`."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from datetime import datetime

@@ -4,8 +4,6 @@ Anybody may start a container or a pod during a recovery, and neither has a sett
 before it opens any data if the directory has a file called `proxy`, which etcd 2 used as the name of a directory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path

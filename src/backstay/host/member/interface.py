@@ -6,8 +6,6 @@ Every method that changes something may be called again after an interruption.
 
 # ruff: noqa: B027 (not every supervisor needs every step)
 
-from __future__ import annotations
-
 import logging
 import math
 import os

@@ -3,8 +3,6 @@
 At each start, k0s gives etcd's directory to etcd's user, and issues new certificates. So a recovery exchanges only that directory.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Callable, Iterator, Sequence

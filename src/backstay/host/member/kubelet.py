@@ -1,7 +1,5 @@
 """The kubelet and its container runtime: whether they can start a static pod, and how the kubelet is made to notice a change."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import logging

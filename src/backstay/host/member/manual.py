@@ -1,7 +1,5 @@
 """A member that a person stops and starts. backstay never ends its process, because it could not start it again."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """A member in a pod of a StatefulSet. Kubernetes may create that pod again at any time, so it is stopped only while it is held."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Decides whether a process of etcd has a certain data directory. A host may run other etcds, which backstay must leave alone."""
 
-from __future__ import annotations
-
 import os
 import posixpath
 from collections.abc import Mapping, Sequence

@@ -5,8 +5,6 @@ that of a newer member. So while a pod is stopped, the note is inside the direct
 old data, and a rollback brings it back.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.durable import Disk, translated

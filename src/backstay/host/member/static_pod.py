@@ -4,8 +4,6 @@ The kubelet runs every file in that directory, including copies and backups. So 
 its copies are moved first: otherwise the kubelet would start a copy as soon as the manifest is gone. A move is one rename.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 import signal

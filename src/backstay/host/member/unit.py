@@ -4,8 +4,6 @@ A stopped unit starts again when the host boots. The etcd of a host that stands 
 have recovered the cluster in the meantime. So a drop-in holds the unit until backstay starts it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import threading

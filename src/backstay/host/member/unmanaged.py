@@ -1,7 +1,5 @@
 """A member that has no known supervisor. A person must stop and start it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@
 Only the API versions that are needed are read, so an unrelated API that is broken does no harm.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterable
 from typing import Any, NamedTuple

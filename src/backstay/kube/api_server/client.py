@@ -6,8 +6,6 @@ A request that creates an object may be repeated although it succeeded, because 
 409 AlreadyExists, and must recognise its own object.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

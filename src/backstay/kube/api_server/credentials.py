@@ -4,8 +4,6 @@ A plugin (`aws eks get-token`, `gke-gcloud-auth-plugin`, `kubelogin`) prints an 
 runs once, and again when the server refuses its token.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import ssl

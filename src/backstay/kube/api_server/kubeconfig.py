@@ -5,8 +5,6 @@ them on a kubeadm host, so its admin.conf comes last. If several files have an e
 Relative paths start at the directory of their file.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import os

@@ -4,8 +4,6 @@ Without its etcd, an API server still accepts requests, and lets each one wait f
 take as long. So a late request is not given up by the clock: a small read on another connection shows which case it is.
 """
 
-from __future__ import annotations
-
 import ssl
 import threading
 from collections.abc import Mapping

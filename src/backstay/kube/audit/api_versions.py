@@ -5,8 +5,6 @@ release cannot read the version of a single object, a LIST of the whole resource
 has the versions of each release.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from backstay.errors.findings import Finding, Severity, declare

@@ -1,7 +1,5 @@
 """Runs all checks over one store: every object goes through each check once, then the findings are collected."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

@@ -4,8 +4,6 @@ The garbage collector deletes an object whose owner's uid does not exist. This i
 that it has just brought back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
 from typing import NamedTuple

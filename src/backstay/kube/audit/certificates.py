@@ -1,7 +1,5 @@
 """Finds certificates in Secrets that have expired or expire soon. After a restore from an old backup, many have expired."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re

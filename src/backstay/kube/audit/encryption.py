@@ -8,8 +8,6 @@ Old revisions are checked too: every copy of the file has them until compaction 
 even more plain text, which this audit does not read.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -7,8 +7,6 @@ providers:
 - identity: {}             plain values can be read until they are written again
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

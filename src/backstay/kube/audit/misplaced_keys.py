@@ -1,7 +1,5 @@
 """Finds keys outside the API server's prefix, objects that are stored under a wrong key, and values that cannot be decoded."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

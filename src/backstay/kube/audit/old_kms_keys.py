@@ -4,8 +4,6 @@ A KMS v2 value names its key in plain text, so this check does not need the serv
 key. Every other key must stay in the service until the objects that are encrypted with it are written again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from backstay.errors import FormatError

@@ -3,8 +3,6 @@
 audited(objects, Terms(...)) -> findings, in the order of the checks
 """
 
-from __future__ import annotations
-
 from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.kube.audit import Audit, Terms

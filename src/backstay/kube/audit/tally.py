@@ -3,8 +3,6 @@
 secrets: 57: kube-system/bootstrap-token-1, shop/database, shop/mail and 54 more
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 _EXAMPLES = 3

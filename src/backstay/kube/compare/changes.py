@@ -8,8 +8,6 @@ Values that are equal byte for byte are not decoded, so the time depends mostly 
 `kube.compare` reads sources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from backstay.formats.mvcc import KeyValue

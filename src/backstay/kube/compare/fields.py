@@ -7,8 +7,6 @@
 A field that only one side has is one change, even if it holds many fields. A list of plain values is one change as a whole.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -7,8 +7,6 @@
 Creating or deleting an object is not noise, unless objects of its kind come and go by themselves.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from backstay.kube.keys import COMPACTION_KEY

@@ -3,8 +3,6 @@
 data.password        <redacted: 6 bytes> -> <redacted: 6 bytes, another value>
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -6,8 +6,6 @@ The caller passes the pairs sorted by key, and leaves out values that are equal 
 If an object has the same name but a new uid, it was deleted and created again, which is `RECREATED`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum

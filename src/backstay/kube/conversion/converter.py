@@ -1,7 +1,5 @@
 """Converts the objects of one cluster: built-in kinds with tables, custom kinds with their CustomResourceDefinitions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from backstay.kube.conversion.custom_resources import CustomType

@@ -4,8 +4,6 @@ Without a conversion webhook, versions differ only in their name. With a webhook
 in the cluster, so backstay leaves the object as stored.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Mapping
 from typing import Any

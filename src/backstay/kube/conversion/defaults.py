@@ -4,8 +4,6 @@ They are missing in objects that an older release has written. Some are never st
 bound yet. `defaults.txt` has the fixed defaults. The functions below compute the defaults that depend on other fields.
 """
 
-from __future__ import annotations
-
 import copy
 import functools
 import json

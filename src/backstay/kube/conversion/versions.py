@@ -8,8 +8,6 @@ An alpha or beta version is replaced by a stable version, or else by another bet
 version, and that the new version has every field of the object. Otherwise the object stays as stored.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any

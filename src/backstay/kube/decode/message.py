@@ -4,8 +4,6 @@ The reader follows a `MessagePlan`, field by field, and then adds fields that ar
 messages are limited, because the bytes may be hostile. Damage raises `FormatError` with its offset.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Any
 

@@ -3,8 +3,6 @@
 The extension gives up on damage and on fields that the plans do not have; `message.MessageReader` then reads the object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

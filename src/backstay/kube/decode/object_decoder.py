@@ -6,8 +6,6 @@ The key has the object's name, and the value has its version and kind. Like the 
 `metadata.resourceVersion`, which is not stored: it is the revision of the last write.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from backstay.formats.mvcc import KeyValue

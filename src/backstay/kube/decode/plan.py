@@ -4,8 +4,6 @@ A tag is `number << 3 | wire type`, so a field with a wrong wire type is not fou
 `structs` hold what is printed but not stored: empty lists as `null`, structs as `{}`.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable
 from enum import IntEnum

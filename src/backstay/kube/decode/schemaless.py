@@ -6,8 +6,6 @@ Printable UTF-8 is shown as text, unless it looks like a message. Other bytes ar
 else as base64. This is a guess, so objects that are shown this way carry a label.
 """
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

@@ -16,8 +16,6 @@
 Each function takes a buffer, and the start and end of the message in this buffer. It returns a JSON value, or raises `FormatError`.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import Any

@@ -3,8 +3,6 @@
 Python's reader accepts NaN and lone surrogates, and raises an error of its own for numbers of thousands of digits.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any, NoReturn

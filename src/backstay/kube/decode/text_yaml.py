@@ -3,8 +3,6 @@
 Aliases are refused because a few of them can expand to gigabytes. Tags are refused so that only JSON values are created.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from backstay.errors import FormatError

@@ -5,8 +5,6 @@
 Values come from a file that anyone may have written, so every error in a value becomes a `Problem`.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from backstay.errors import FormatError

@@ -15,8 +15,6 @@ rejects is refused, with the line of the mistake. There are two exceptions, beca
 `[secrets, "*.*"]`.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re

@@ -6,8 +6,6 @@ If this provider cannot decrypt the value, the next provider that matches is tri
 kind. An unencrypted value needs no provider; `kube.audit` checks whether it should be encrypted.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol

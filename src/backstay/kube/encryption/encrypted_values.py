@@ -1,7 +1,5 @@
 """The encrypted values of a running cluster, read once so that several EncryptionConfigurations can be tried on them."""
 
-from __future__ import annotations
-
 import os
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The providers of a resource as one list of keys. The first key encrypts, and all of them decrypt."""
 
-from __future__ import annotations
-
 import base64
 from dataclasses import dataclass, field
 from typing import Any

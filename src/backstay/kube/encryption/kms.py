@@ -15,8 +15,6 @@ The plugin in the configuration unwraps the keys; backstay calls it through its 
 plugin, `LocalKeys` unwraps them instead. An API server uses one seed until it restarts, so unwrapped keys are cached.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hmac

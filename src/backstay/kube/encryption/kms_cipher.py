@@ -7,8 +7,6 @@ A store keeps the wrapped seed in the note about its keys (`formats.encryption_m
 new key. So the plugin is only needed when a store starts, and when its keys change.
 """
 
-from __future__ import annotations
-
 import hmac
 import os
 from functools import cached_property

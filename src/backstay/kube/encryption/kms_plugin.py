@@ -6,8 +6,6 @@ v2   /v2.KeyManagementService/Decrypt        {1 ciphertext, 2 uid, 3 key_id, 4 a
 v1   /v1beta1.KeyManagementService/Decrypt   {1 version, 2 cipher}                          -> {1 plain}
 """
 
-from __future__ import annotations
-
 from backstay import errors
 from backstay.errors import FormatError
 from backstay.formats import protowire

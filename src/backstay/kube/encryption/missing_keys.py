@@ -4,8 +4,6 @@ A key is added only if more values are readable with it, and no key is removed. 
 the API server would not become ready.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from backstay.kube.encryption.configuration import read_configuration

@@ -14,8 +14,6 @@ aescbc also checks that the first bytes of the result are those of a known encod
 decrypt the bytes. The cryptography library is imported when a value is decrypted, because most commands decrypt nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ One value that it cannot read makes every LIST of that resource fail. Names of k
 a key and kept its name. So every encrypted value is decrypted. Older revisions do not count: a restored API server reads none.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

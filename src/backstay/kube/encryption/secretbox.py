@@ -8,8 +8,6 @@
 PyNaCl is imported when a box is opened or sealed, because most clusters have none.
 """
 
-from __future__ import annotations
-
 NONCE_SIZE = 24
 _TAG_SIZE = 16
 

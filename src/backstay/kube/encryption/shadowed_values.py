@@ -4,8 +4,6 @@ The API server uses the first key that yields a valid padding, which the wrong k
 the initialisation vector, so encrypting the value again with the same key makes it readable.
 """
 
-from __future__ import annotations
-
 import os
 
 from backstay.formats.mvcc import KeyValue

@@ -8,8 +8,6 @@
 encrypted itself is stored as it is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import NoReturn
 

@@ -1,7 +1,5 @@
 """The EncryptionConfiguration that Talos makes of its machine configuration. Pure."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import yaml

@@ -4,8 +4,6 @@ A host that was away during a rotation still encrypts with the retired key. One 
 on the healthy hosts. An empty text stands for an API server without an EncryptionConfiguration, which cannot get a key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple

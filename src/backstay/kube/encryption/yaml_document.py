@@ -7,8 +7,6 @@ secret: |           ends with a line break, which Go's base64 decoder ignores
 name: a, name: b    refused: one of them would be lost
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, NoReturn

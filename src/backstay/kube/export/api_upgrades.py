@@ -7,8 +7,6 @@ Since 1.22 the API needs a structural schema: every part has a type, or keeps un
 server drops the fields that the schema does not name, so every object in the schema gets `x-kubernetes-preserve-unknown-fields`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from backstay.kube.safe_access import mapping, mappings

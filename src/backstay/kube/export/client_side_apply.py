@@ -1,7 +1,5 @@
 """Finds objects that a plain `kubectl apply` refuses or changes, so that they need `--server-side`."""
 
-from __future__ import annotations
-
 from backstay.kube.printers.json_text import compact_json
 from backstay.kube.safe_access import mapping
 from backstay.kube.values import JsonObject

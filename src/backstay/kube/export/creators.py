@@ -5,8 +5,6 @@ differs: the API server creates its roles only when it starts, a kubelet registe
 creates no ConfigMap, even if it owns one. So only the pairs of this module count as "a controller creates it".
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from backstay.kube.export.exclusions import Left, is_record

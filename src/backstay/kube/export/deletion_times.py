@@ -1,7 +1,5 @@
 """Finds out when objects were deleted, from the tombstones that a later state still has in its history."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 
 from backstay.kube.objects.cluster import Objects

@@ -4,8 +4,6 @@ Two versions are compared as a person would have written them. The addresses of 
 nobody writes them, but clients and data depend on them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

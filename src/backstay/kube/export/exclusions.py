@@ -4,8 +4,6 @@ After a restore, an owner creates its children again. An exported child would be
 of its owner no longer exists.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 from backstay.formats.kubernetes_storage import goes_with_pod

@@ -15,8 +15,6 @@ A first pass reads the names of the chosen objects. Then one kind is read after 
 The other modules of `kube.export` hold the rules.
 """
 
-from __future__ import annotations
-
 import functools
 from collections import Counter
 from collections.abc import Iterator, Sequence, Set

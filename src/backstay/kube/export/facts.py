@@ -1,7 +1,5 @@
 """Facts about a whole source that the rules for single objects need: Services that select Pods, custom types without a status."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from backstay.kube.export.exclusions import left_out

@@ -12,8 +12,6 @@ An object of a type that the user names counts as deleted whoever creates it.
 A restored object is not lost: without the server's fields (`kube.export`), both states are equal.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The facts outside an object that its export depends on: its owners, service and volume, and how it will be applied."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

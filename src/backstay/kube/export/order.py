@@ -10,8 +10,6 @@ Custom objects come after all Kubernetes objects that their controllers may need
 webhook rejects every later object.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.kube.values import Identity

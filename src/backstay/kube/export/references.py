@@ -3,8 +3,6 @@
 If one of them is missing, a server refuses the object ("no PriorityClass with name team-high was found"), or its Pods never start.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple, Self

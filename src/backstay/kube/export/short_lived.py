@@ -1,7 +1,5 @@
 """Finds the objects that were created and deleted again between two states, so that neither state has them."""
 
-from __future__ import annotations
-
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.compare.noise import STANDARD
 from backstay.kube.objects.cluster import Objects

@@ -5,8 +5,6 @@ status      removes all of it, except for custom resources without a status subr
 by kind     removes addresses of Services, nodes of Pods, bindings of claims, tokens, selectors of Jobs: `strip_by_kind`
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from backstay.kube.conversion.versions import in_served_version

@@ -3,8 +3,6 @@
 A rule changes `made`, a shallow copy of the object `json`. It may replace parts of `made`, but must not change parts of `json`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any

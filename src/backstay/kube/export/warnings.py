@@ -4,8 +4,6 @@ A claim that names a volume is bound only if the volume's `claimRef` has no uid,
 its volume (`Released`) still holds the old uid, and a new claim waits until somebody removes that uid.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 from backstay.kube.export.api_upgrades import has_unknown_effects

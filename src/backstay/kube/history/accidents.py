@@ -14,8 +14,6 @@ It has only the last edit of each object. If Helm has caused it, it begins with 
 reach into the upgrade before. While a namespace is Terminating, another accident can happen. The last such one is kept apart.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

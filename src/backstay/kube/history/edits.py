@@ -1,7 +1,5 @@
 """Tells the edits of people and their delivery tools from those of controllers, by `metadata.managedFields`."""
 
-from __future__ import annotations
-
 import re
 
 from backstay.kube import gitops

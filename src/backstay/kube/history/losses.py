@@ -5,8 +5,6 @@ and Helm marks its record as uninstalling. Objects that come and go by themselve
 The scope says for which objects an edit is a loss too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

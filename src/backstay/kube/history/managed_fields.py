@@ -8,8 +8,6 @@
 If several managers own a field, the one with the last write counts.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Any, NamedTuple

@@ -6,8 +6,6 @@ fields, provided that there is only one. Revisions before the compaction are not
 object's creation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
 from typing import Any, NamedTuple

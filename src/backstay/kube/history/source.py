@@ -4,8 +4,6 @@ Stored history is read once, from its oldest revision. A running etcd is first r
 revision is missed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 from backstay.kube.history.trace import Step, Story

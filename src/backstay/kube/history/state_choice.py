@@ -6,8 +6,6 @@ The selection decides: the state lies before the last deletion in it, or else be
 Only if the selection shows no clear accident do the objects of --overwrite say which one is meant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 from typing import Protocol

@@ -11,8 +11,6 @@ The story contains the object, everything that it owns directly or indirectly, t
 to them. The caller passes the revisions in their order, from stored history or from a watch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 

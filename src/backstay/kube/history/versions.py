@@ -11,8 +11,6 @@ changes are only listed.
 So a harmless annotation does not hide the new password before it. A value that was itself replaced later is only listed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from enum import IntEnum
 

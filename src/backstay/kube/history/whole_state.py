@@ -1,7 +1,5 @@
 """A state from which objects can be restored, and what it is known to lack."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

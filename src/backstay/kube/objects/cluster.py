@@ -4,8 +4,6 @@ Listing reads no values, and objects are decoded one by one, so memory does not 
 resources come from its CustomResourceDefinitions, which are read once, and only if they are needed.
 """
 
-from __future__ import annotations
-
 import difflib
 import functools
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence

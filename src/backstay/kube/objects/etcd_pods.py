@@ -1,7 +1,5 @@
 """Reads etcd's quota from the Pods in which etcd runs. So an old backup shows the quota of its time."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

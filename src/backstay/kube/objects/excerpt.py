@@ -1,7 +1,5 @@
 """A snapshot with only some objects of a cluster, stored as JSON. An object that it lacks may well have existed."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Answers whether an object exists, by kind and name. Only kinds that are asked for are kept in memory."""
 
-from __future__ import annotations
-
 from backstay.kube.objects.cluster import Choice, Objects
 
 

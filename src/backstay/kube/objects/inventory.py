@@ -8,8 +8,6 @@
 No value is read.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections import Counter
 from collections.abc import Collection, Iterable

@@ -9,8 +9,6 @@ The objects of the namespace `shop` lie in one range for each resource:
 Only the directories of known resources are ever skipped. So a key of any other form is read, whatever it turns out to be.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterator
 from functools import cached_property

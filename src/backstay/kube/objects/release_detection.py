@@ -5,8 +5,6 @@ objects of a few kinds are read, such as the APIServices that the API server reg
 from these records.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterable, Iterator, Sequence

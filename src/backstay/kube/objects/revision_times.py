@@ -6,8 +6,6 @@ and an edit of a Lease keeps its last renewal. So only the creation of a record,
 was written by then.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence

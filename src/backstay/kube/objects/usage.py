@@ -3,8 +3,6 @@
 The existing keys are read first, then all other stored records. Values are never decoded: only the key and the size count.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -3,8 +3,6 @@
 As in kustomize, a negative index counts from the end of its list, and `replace` adds a field that a map lacks.
 """
 
-from __future__ import annotations
-
 import copy
 import re
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ replace them. The elements of the patch come first. `$patch: delete` removes an 
 replaces its map or list.
 """
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

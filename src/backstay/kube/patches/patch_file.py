@@ -7,8 +7,6 @@ patches:
 - path: storage-class.yaml                    a merge patch without a target names its object itself
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Applies patches to the objects that they target, and notices a patch that has no object."""
 
-from __future__ import annotations
-
 import base64
 import copy
 from collections.abc import Callable, Iterator, Sequence

@@ -3,8 +3,6 @@
 The caller always passes the time from which ages count: for a backup it can be now, or the time of the backup.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 _MINUTE, _HOUR, _DAY, _YEAR = 60, 3600, 86400, 365 * 86400

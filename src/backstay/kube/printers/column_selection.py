@@ -1,7 +1,5 @@
 """Chooses the columns of a resource, as the API server does: built-in columns, or the columns in its CustomResourceDefinition."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable
 from typing import TYPE_CHECKING

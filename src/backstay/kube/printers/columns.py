@@ -1,7 +1,5 @@
 """The definition of a table column, and helpers that many cells use."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from datetime import datetime
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """`-o custom-columns=NAME:.metadata.name,IMAGE:.spec.containers[*].image`: a table with the user's own columns."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

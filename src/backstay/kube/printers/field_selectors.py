@@ -4,8 +4,6 @@ The API server supports only a few fields of each kind, but backstay supports al
 a few missing fields count as `false` or `0`, as in the API server. `\\,`, `\\=` and `\\\\` stand for the characters themselves.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

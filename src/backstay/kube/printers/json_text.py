@@ -1,7 +1,5 @@
 """JSON as `kubectl get -o json` prints it: sorted keys, four spaces, and the escapes and numbers of Go's encoder."""
 
-from __future__ import annotations
-
 import math
 from json.encoder import encode_basestring
 from typing import Any

@@ -5,8 +5,6 @@ app                    exists        app notin (db)        missing, or none of t
 !app                   is missing    weight>3, weight<9    numbers
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """How `kubectl get` prepares objects for printing: managed fields are hidden, several objects become one list."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 
 from backstay.kube.values import JsonObject

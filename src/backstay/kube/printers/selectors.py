@@ -1,7 +1,5 @@
 """A label selector and a field selector together, as a list request has them."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.kube.printers.columns import part

@@ -3,8 +3,6 @@
 All other strings are compared character by character, as in kubectl 1.37: `web-10` comes before `web-2`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ NAMESPACE    NAME       READY   STATUS    RESTARTS   AGE
 production   pod/web    1/1     Running   0          5d
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple

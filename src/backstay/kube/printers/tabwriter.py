@@ -1,7 +1,5 @@
 """Aligns columns as `kubectl` does: a column is three characters wider than its longest cell, and has at least six characters."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -10,8 +10,6 @@ back as the same string. Strings that could be read as a number, a time, a boole
 `preferred` chooses the style by the meaning; then `Possible` tells which styles the characters allow.
 """
 
-from __future__ import annotations
-
 import calendar
 import re
 from enum import Enum

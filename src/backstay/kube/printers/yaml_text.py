@@ -10,8 +10,6 @@ which occurs in text converted from other encodings, into a space; this module k
       name: web
 """
 
-from __future__ import annotations
-
 import functools
 from typing import Any
 

@@ -3,8 +3,6 @@
 Without the values of Secrets, a Secret is refused and not emptied: somebody might apply the emptied one to a cluster.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from http import HTTPStatus

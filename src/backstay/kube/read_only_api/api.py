@@ -1,7 +1,5 @@
 """Answers a request to the API."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus

@@ -5,8 +5,6 @@ fewer versions: one for a built-in type, and for a type whose definition needs a
 clusters, and would hide custom types of the same name; they are offered only if an object is stored.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

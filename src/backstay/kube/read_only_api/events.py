@@ -1,7 +1,5 @@
 """The group `events.k8s.io`. It has the Events of the core group, with other names for some fields."""
 
-from __future__ import annotations
-
 from backstay.kube.printers.field_selectors import FieldSelector
 from backstay.kube.values import JsonObject
 

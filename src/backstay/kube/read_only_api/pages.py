@@ -4,8 +4,6 @@ The state never changes, so the token of the next page is only a position. The r
 starting again for each page would take quadratic time.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 from collections.abc import Iterator

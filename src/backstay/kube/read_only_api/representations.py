@@ -1,7 +1,5 @@
 """The forms in which a client can ask for objects, with the header Accept: whole, as a table, or only their metadata."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from enum import Enum

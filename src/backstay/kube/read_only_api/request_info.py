@@ -5,8 +5,6 @@
 /api/v1/namespaces/shop                       the namespace `shop` itself
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 _OF_A_NAMESPACE = ("status", "finalize")

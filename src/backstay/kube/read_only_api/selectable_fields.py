@@ -1,7 +1,5 @@
 """Refuses a field selector with a field that its type does not have. The answer would be an empty list, which looks true."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from http import HTTPStatus
 

@@ -3,8 +3,6 @@
 Clients send a token only over TLS. The certificate is made for this one server, and its key is on the disk only while it is loaded.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

@@ -1,7 +1,5 @@
 """A failed request, which the API answers with a `Status` object. Clients print its message."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from backstay.kube.values import JsonObject

@@ -1,7 +1,5 @@
 """Asks the API server whether the user may do everything that the plan needs, before anything is written."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Finds the objects of the selection that the running cluster has and the source lacks, and deletes them for --prune."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Advice about a server that the API server calls in vain: an admission webhook, a conversion webhook or an aggregated API."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

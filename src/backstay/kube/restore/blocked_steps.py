@@ -1,7 +1,5 @@
 """Passes the problem of an object on to the objects that depend on it, so that the restore does not wait for them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 

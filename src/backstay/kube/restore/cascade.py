@@ -1,7 +1,5 @@
 """Cascading deletion: what Kubernetes deletes together with an owner, a namespace, a definition, a Service or an account."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.kube.export.references import CONTAINERS, Reference, deleted_with, needs, owners

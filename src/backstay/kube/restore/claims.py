@@ -4,8 +4,6 @@ A claim that names no volume does not always get an empty disk. Kubernetes first
 then for a free one of its class, and only then provisions a new one, which a `dataSource` fills.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from backstay.kube.disks import claim_named_by, is_on_a_node, is_same_disk, loses_data, where_data_may_lie

@@ -1,7 +1,5 @@
 """Compares an object of the source with the object of the same name in the running cluster, and decides what to do."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

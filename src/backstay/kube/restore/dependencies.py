@@ -1,7 +1,5 @@
 """The objects that a restore adds because selected ones need them, and those that the restored objects will still lack."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import cached_property
 

@@ -4,8 +4,6 @@ An object waits for the next round if the server cannot take it yet: a webhook d
 object is tried again only after other objects were written: it may need one of them. Nobody waits for a refused object.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

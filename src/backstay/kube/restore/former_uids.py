@@ -4,8 +4,6 @@ The API server gives every object a new uid. The restore writes the new uid into
 other places, because it does not know what they are used for.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

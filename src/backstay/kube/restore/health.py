@@ -1,7 +1,5 @@
 """Checks that an object works as it did in the backup, as far as the API shows that."""
 
-from __future__ import annotations
-
 from backstay.kube.export.references import content_reference
 from backstay.kube.restore.links import LookUp, claim_of
 from backstay.kube.restore.snapshots import why_unbound

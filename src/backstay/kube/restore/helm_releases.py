@@ -4,8 +4,6 @@ Otherwise Helm's records would contradict the cluster, and the next `helm upgrad
 The exception is an object that the user names, such as the Secret whose password an upgrade has replaced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay import errors

@@ -3,8 +3,6 @@
 A restored object has a new uid. So an object that outlived it, or that was written before it, needs a patch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
 
 from backstay.kube.export.creators import controller_of

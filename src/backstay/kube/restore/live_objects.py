@@ -5,8 +5,6 @@ right to list objects in other namespaces. So are the objects of a type whose li
 server can still tell which objects are missing. What cannot be read at all raises `TypeUnavailable`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ The copy must not compete with the original. So it gets no volume, address, port
 which a delivery tool would take it for the original. Its CronJobs are suspended.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import copy

@@ -8,8 +8,6 @@
 Each step may be repeated. `NotYet` is raised if a later try may succeed, and `Refused` if the server rejects the object.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress

@@ -3,8 +3,6 @@
 After an accident, controllers create empty replacements, and hold objects in Terminating. `removal` clears them away.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 

@@ -6,8 +6,6 @@ custom objects    before workloads: their operator is a workload, and would writ
 `schedule` refines this order of types for single objects.
 """
 
-from __future__ import annotations
-
 from backstay.kube.export import sort_key
 from backstay.kube.values import Identity
 

@@ -1,7 +1,5 @@
 """The objects that are still missing after a restore, because they lie outside its selection."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 

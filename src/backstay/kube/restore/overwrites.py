@@ -1,7 +1,5 @@
 """Tells the conflicts that belong to the accident from later work. Only the first kind is offered for overwriting."""
 
-from __future__ import annotations
-
 from backstay.kube.helm import release_of
 from backstay.kube.history.accidents import Reach
 from backstay.kube.history.edits import is_edited_since_creation

@@ -3,8 +3,6 @@
 By default, the server drops a field that it does not know. A CronJob with `suspended` instead of `suspend` would then run.
 """
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

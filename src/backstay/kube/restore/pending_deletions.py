@@ -1,7 +1,5 @@
 """Deals with the deletions that are in progress, before a restore writes: saves their volumes, and ends them or waits for them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 

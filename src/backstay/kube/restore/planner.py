@@ -3,8 +3,6 @@
 A server-side dry run cannot replace this plan: the server answers 404 for every object in a deleted namespace.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Set
 from contextlib import suppress
 

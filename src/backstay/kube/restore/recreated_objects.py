@@ -1,7 +1,5 @@
 """What the source means for an object that was created again. A restore keeps what Kubernetes or Helm has given it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.kube.compare import MISSING, FieldChange

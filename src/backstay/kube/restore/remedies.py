@@ -1,7 +1,5 @@
 """The way to get each object that a plan leaves out, as a command that reads the same state of the same source."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence, Set
 
 from backstay.errors.suggest import Command, advice, arguments, fragment, options

@@ -9,8 +9,6 @@ No volume is deleted, and no workload is scaled. Each request names the version 
 After a kill, the next plan finds the same obstacle, or a missing object.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress

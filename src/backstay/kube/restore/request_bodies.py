@@ -6,8 +6,6 @@ owners         the same owners under their new uids, so that deleting an owner s
 managers       who manages which field, so that the next `apply` of a delivery tool has no conflict
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """One restore, from the first request to the last comparison: what `backstay kube restore` does, except for its output."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Set
 from contextlib import suppress
 from dataclasses import replace

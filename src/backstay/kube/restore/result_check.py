@@ -1,7 +1,5 @@
 """Turns what a restore has not achieved into an error with the next step, and so decides the exit status."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

@@ -7,8 +7,6 @@ which the garbage collector cannot object to, and is linked as soon as the owner
     create Secret, create claim, create StatefulSet, link claim, create Database, link Secret, link StatefulSet
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

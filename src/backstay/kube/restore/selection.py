@@ -3,8 +3,6 @@
 Events, Leases and other records of the moment are read only if the user names them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 

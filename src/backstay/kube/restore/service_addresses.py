@@ -4,8 +4,6 @@ The API server assigns an address unless somebody requests one. An assigned addr
 may be in firewalls and load balancers, so the restore does not replace it: the user has to decide.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

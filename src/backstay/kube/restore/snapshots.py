@@ -6,8 +6,6 @@ a content that the controller made a second content with the same handle; the fi
 no content                         the content of the source, which is restored too
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

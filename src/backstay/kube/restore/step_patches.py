@@ -3,8 +3,6 @@
 Any other object that exists may be in use: a patch for no replicas must not stop the workloads that have survived.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from contextlib import suppress
 

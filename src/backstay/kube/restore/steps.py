@@ -1,7 +1,5 @@
 """The plan of a restore: one step for each object, with what will happen, what happened, and why."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field

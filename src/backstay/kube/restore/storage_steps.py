@@ -3,8 +3,6 @@
 Such an object is created only in a form that gives it its old data, or that does not pretend to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterator, Set
 from contextlib import suppress
 

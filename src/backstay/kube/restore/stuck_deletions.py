@@ -1,7 +1,5 @@
 """Deletions that cannot end by themselves, because Kubernetes protects storage that is in use. A restore does not wait for them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """Finds out whether the objects that were left to controllers are back, under their own names or under new ones."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

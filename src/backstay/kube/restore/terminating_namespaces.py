@@ -4,8 +4,6 @@ Until a namespace is gone, the server refuses every new object in it. A finalize
 gone, can keep a namespace forever.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Collection

@@ -1,7 +1,5 @@
 """Saves the objects that a restore overwrites or deletes, as an excerpt from which `kube restore` puts them back."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

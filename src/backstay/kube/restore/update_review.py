@@ -4,8 +4,6 @@ No table can list every immutable field: definitions and webhooks add their own.
 If it gives no answer about the update, the plan shows the request.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -7,8 +7,6 @@ The restore writes an object that has vanished since the plan, and one that its 
 object that is not well gets a `problem`.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 

@@ -3,8 +3,6 @@
 Each write names the version that was checked, because a wrong one would let the storage delete a disk.
 """
 
-from __future__ import annotations
-
 from backstay.kube.api_server import ApiServer
 from backstay.kube.api_server.client import MERGE_PATCH
 from backstay.kube.disks import claim_named_by, loses_data

@@ -4,8 +4,6 @@ A volume with the policy `Retain` outlives its claim. It stays `Released`, with 
 that uid; then a new claim of the same name gets the volume. With the policy `Delete`, the storage is told to delete the data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Sequence
 from enum import Enum
 from functools import cached_property

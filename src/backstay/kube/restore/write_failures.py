@@ -1,7 +1,5 @@
 """Why a write has failed, and whether a later try may succeed."""
 
-from __future__ import annotations
-
 import re
 
 from backstay.kube.api_server import Answer

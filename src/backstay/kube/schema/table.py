@@ -14,8 +14,6 @@ Names are short: `core.v1.Pod` for `k8s.io.api.core.v1.Pod`, `meta.v1.Time` for 
 file is read as a whole because it is small; the fields of a message are parsed on demand.
 """
 
-from __future__ import annotations
-
 import functools
 import pkgutil
 from typing import NamedTuple

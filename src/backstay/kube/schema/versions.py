@@ -4,8 +4,6 @@ Kubernetes first removes a version from the API. For some more releases, the API
 version and convert them.
 """
 
-from __future__ import annotations
-
 from backstay.kube.release import Release
 from backstay.kube.schema.table import message_name, shipped_table
 

@@ -3,8 +3,6 @@
 The code of `backstay pki init` makes etcd's certificates. The API server's certificate has another authority, as on a real cluster.
 """
 
-from __future__ import annotations
-
 import os
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The usual start of a lab: a server as kubeadm sets it up, whose etcd holds a state of the course's cluster."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import tempfile

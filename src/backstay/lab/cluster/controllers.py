@@ -1,7 +1,5 @@
 """What Kubernetes' controllers do when an object is created, for the API server of the labs: they create its children, once."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 

@@ -15,8 +15,6 @@ seconds; the real kubelet is notified of changes, or reads the directory every t
 `crictl` and the judge read `containers.json` in `behind`. The kubelet ends only processes that it started.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

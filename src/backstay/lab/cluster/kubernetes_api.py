@@ -5,8 +5,6 @@ control and no default values. `controllers` creates the children of a new objec
 volume that it names.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Starts the supervisor of a lab, joins its namespaces, and stops it together with any processes that are left over."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

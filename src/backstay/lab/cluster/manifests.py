@@ -3,8 +3,6 @@
 The ports differ from the usual ones. Flags that a stand-in would ignore are left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import yaml

@@ -4,8 +4,6 @@ A real API server stores built-in kinds as protobuf, but can also read JSON, whi
 no defaults and runs no admission control or controllers.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

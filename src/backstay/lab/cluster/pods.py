@@ -4,8 +4,6 @@ A container accesses the host through its volumes. If no volume covers a path in
 container and is gone at the next start. This is the most common mistake in manual restores.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import json

@@ -3,8 +3,6 @@
 The mistakes are the same in every lab that ends with a restore, and on real clusters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -4,8 +4,6 @@ A `Scene` reads etcd with the judge's own client certificate, so it works even i
 changes nothing.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import json

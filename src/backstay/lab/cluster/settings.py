@@ -3,8 +3,6 @@
 The file is written at each start, before anything runs. `tools/gate.py` and `fence.py` read it with the standard library alone.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

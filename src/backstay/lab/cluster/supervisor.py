@@ -8,8 +8,6 @@ that holds its standard input is closed. If the supervisor is killed, a guard pr
 does not depend on etcd or the judge, so their errors cannot stop it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

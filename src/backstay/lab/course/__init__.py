@@ -1,7 +1,5 @@
 """The cluster of docs/course.md, as two snapshots: `before` and `after` the namespace `production` was deleted."""
 
-from __future__ import annotations
-
 import lzma
 from pathlib import Path
 from typing import Literal

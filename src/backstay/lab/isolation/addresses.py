@@ -4,8 +4,6 @@ Flags have the form `--name=value` or `--name value`, or come from environment v
 shell (`tools/gate.py`) and the lab's kubelet use this module before they start a program. Standard library only.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path

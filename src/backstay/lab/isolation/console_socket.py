@@ -4,8 +4,6 @@ A socket stays in the network in which it was created. So the command that opens
 lab, the shell inherits it, and `backstay console` listens on it.
 """
 
-from __future__ import annotations
-
 import fcntl
 import socket
 from collections.abc import Mapping

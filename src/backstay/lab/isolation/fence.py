@@ -7,8 +7,6 @@ only.
     lab.json in the lab's directory:  {"ports": {"client": 41233, ...}, ...}
 """
 
-from __future__ import annotations
-
 import errno
 import ipaddress
 import json

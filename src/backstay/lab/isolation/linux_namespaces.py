@@ -9,8 +9,6 @@ Commands inside can reach no other machine, and on this machine only the ports o
 addresses outside the lab. Call `enclose` and `enter` while the process has only one thread.
 """
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import os

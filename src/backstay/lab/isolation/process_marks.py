@@ -12,8 +12,6 @@ The supervisor of a lab starts this command and holds the other end of its stand
 the supervisor ends.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

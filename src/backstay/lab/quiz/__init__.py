@@ -5,8 +5,6 @@ facts      the right answers, read from the running etcd
 cluster    the etcd that the questions are about: the course's cluster, with random numbers that nobody can memorize
 """
 
-from __future__ import annotations
-
 from backstay.lab.quiz.cluster import WORLD
 from backstay.lab.quiz.questions import Question, choose, read_questions
 

@@ -3,8 +3,6 @@
 It is created like a lab, in a directory and namespaces of its own, and removed after the last question.
 """
 
-from __future__ import annotations
-
 import random
 
 from backstay.lab.cluster import control_plane, manifests

@@ -1,7 +1,5 @@
 """Judges the questions that have a `fact`: reads the right answer, or the requested change, from the running etcd."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from backstay.etcd import Client

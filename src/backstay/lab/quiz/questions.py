@@ -1,7 +1,5 @@
 """The questions in `questions.toml`, and their order: questions that were answered wrong come first."""
 
-from __future__ import annotations
-
 import random
 import re
 import tomllib

@@ -4,8 +4,6 @@ Only the commands write this file, atomically. The supervisor, which may be kill
 file (`beat.json`). The last sign of life tells when an attempt was interrupted.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import time

@@ -6,8 +6,6 @@
     exam/behind/                 the lab's own files: logs, programs for the PATH, and the expected state for the judge
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

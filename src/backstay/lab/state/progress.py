@@ -3,8 +3,6 @@
 {"version": 1, "current": "exam", "labs": {"exam": {"solved_after": 572.0, "hints": 1, "at": 1766500000.0, "seen": false}}}
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 from collections.abc import Iterator

@@ -11,8 +11,6 @@ The flags that begin with `--` are those of kube-apiserver. Like kube-apiserver,
 standard library to start it. The first request for an object loads backstay.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import http.client

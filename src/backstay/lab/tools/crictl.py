@@ -1,7 +1,5 @@
 """A stand-in for crictl: ps [-a] [--name NAME] [-q], logs [--tail N] ID, inspect ID, for the containers of the lab's kubelet."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

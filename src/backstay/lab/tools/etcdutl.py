@@ -1,7 +1,5 @@
 """Replaces etcdutl if none is installed: its snapshot commands, run by backstay's, with the same arguments and output."""
 
-from __future__ import annotations
-
 import os
 import sys
 

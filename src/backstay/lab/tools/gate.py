@@ -5,8 +5,6 @@ of a real server is typed, it explains that the learner's directory is the host.
 standard library alone, so that it starts fast.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """Finds the lab of a program in its shell, from the environment, for the programs beside this module."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

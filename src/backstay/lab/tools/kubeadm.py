@@ -1,7 +1,5 @@
 """A stand-in for kubeadm: `certs check-expiration` and `certs renew all|NAME`, on the lab's etc/kubernetes/pki."""
 
-from __future__ import annotations
-
 import sys
 from datetime import UTC, datetime
 

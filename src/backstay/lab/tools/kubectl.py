@@ -4,8 +4,6 @@ It works while the lab's API server is ready, and uses that server's flags, cert
 kubectl: there are no controllers, so a Deployment creates no pods here, and no defaults are filled in.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import sys

@@ -1,7 +1,5 @@
 """A stand-in for systemctl: status, restart, stop and start of the kubelet, which is the only service that a lab has."""
 
-from __future__ import annotations
-
 import sys
 
 from backstay.lab.cluster.kubelet import REQUEST, STOPPED

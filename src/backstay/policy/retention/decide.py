@@ -4,8 +4,6 @@ The time windows of the rules end at the newest point, not at the present time. 
 A point with a time in the future does not count as the newest. Each cluster is decided separately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

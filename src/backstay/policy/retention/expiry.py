@@ -1,7 +1,5 @@
 """Predicts until when a backup stays at least. It may stay longer: when backups pause, or as the last one of its week."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 

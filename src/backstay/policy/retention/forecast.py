@@ -1,7 +1,5 @@
 """Predicts when backups will have expired, by applying the rules to the backups that the schedule is going to add. Pure."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace

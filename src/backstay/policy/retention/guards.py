@@ -1,7 +1,5 @@
 """Refuses decisions that look like a mistake or an attack, until somebody allows each reason by its name."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
 from enum import Enum

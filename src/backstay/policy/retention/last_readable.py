@@ -1,7 +1,5 @@
 """While new backups lack a key or a file, the last one that has it must not expire. For repositories and plain files."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from backstay.formats.assessment import Answer, Assessment

@@ -5,8 +5,6 @@ history is locked for the time in which every point is kept, and the other objec
 end of a lock deletes nothing.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from backstay.policy.retention.policy import Policy

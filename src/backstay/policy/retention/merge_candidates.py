@@ -10,8 +10,6 @@ can be deleted only when a merged run replaces several of them.
 Each run continues exactly one other run, and never changes. So the name of a run identifies all runs before it.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable, Sequence
 

@@ -4,8 +4,6 @@ Minutes and hours are counted in UTC, days and weeks in the civil time of the zo
 those of the calendar. Two times are in the same bucket if `bucket` returns the same number for both.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, tzinfo
 
 from backstay.formats.durations import read_length

@@ -5,8 +5,6 @@ and at most five minutes after the storage's own time. A point from the future i
 A few points that are dated ahead of many later ones do not move those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -5,8 +5,6 @@ of the last seven days that have one, as restic does. Both count time and not po
 push an old one out. A point is kept if any rule or count keeps it.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, timedelta, tzinfo
 

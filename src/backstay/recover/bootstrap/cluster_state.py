@@ -1,7 +1,5 @@
 """The facts for founding a cluster, as the verdict takes them. The lines of --seen show the members on other hosts. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from backstay.history.fingerprint import Fingerprint

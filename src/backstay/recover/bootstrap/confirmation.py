@@ -5,8 +5,6 @@ ends no other cluster that serves, and does not replace the votes of other hosts
 `first_member` decides which votes are needed, so that no second host founds the same cluster.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import assert_never
 

@@ -3,8 +3,6 @@
 This module verifies the whole snapshot, and asks the other members of the old cluster. It changes nothing.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor

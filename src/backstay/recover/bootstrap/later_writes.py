@@ -3,8 +3,6 @@
 During the interruption, somebody may repair etcd or mount the right disk, and clients write again. Nobody has agreed to lose that.
 """
 
-from __future__ import annotations
-
 from backstay import errors
 from backstay.errors.suggest import advice
 from backstay.recover.bootstrap.plan import RecoverPlan

@@ -5,8 +5,6 @@ Revisions and keys can be compared only within one history. Ids prove nothing: a
 same cluster id from the same flags. So the data itself must show that one store continues the other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -6,8 +6,6 @@ step only moves the result. So --resume never needs a repository or a key, and a
 `build` may run while a person reads the plan. It then also restores a file that nothing should change; --resume does that again.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import asdict, replace

@@ -4,8 +4,6 @@ A recovery founds a cluster of this host alone, and gives up the data of the oth
 This reads the manifest, the database and the log of this host, the source, and the answers of running members.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

@@ -4,8 +4,6 @@ Pure. The plan has everything that is needed to resume the recovery in another p
 this host's last drill.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -3,8 +3,6 @@
 All durations are measured, not estimated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

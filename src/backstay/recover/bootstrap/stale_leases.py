@@ -6,8 +6,6 @@ client must handle. Kubernetes has its locks in objects, and uses leases only to
 `lease_groups`.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from datetime import timedelta

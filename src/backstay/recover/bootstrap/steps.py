@@ -4,8 +4,6 @@ Each step may run again after any interruption, and `undo` undoes all of them fr
 `control_plane`. Its result is journalled for later steps. Called by `recovery`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict
 

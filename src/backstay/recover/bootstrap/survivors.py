@@ -6,8 +6,6 @@
 database is damaged.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The etcd in quarantine gets a copy, because etcd writes its release, its ports a
 may have an older release. If etcd's access control forbids a comparison, the proof has a note instead.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

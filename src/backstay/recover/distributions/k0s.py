@@ -9,8 +9,6 @@ k0s deletes the objects of a manifest that is missing. So the files of this host
 version of them: `k0s restore` copies its files over those in the data directory.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

@@ -7,8 +7,6 @@ The script takes the last file of each kind in DIR, and opens the archive only a
 new folder with exactly these two files, both checked. The script raises the revision itself.
 """
 
-from __future__ import annotations
-
 import contextlib
 import posixpath
 import re

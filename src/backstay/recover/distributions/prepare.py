@@ -1,7 +1,5 @@
 """Recognises the distribution of a host, writes the snapshot for its restore, and calls the distribution's module."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import re

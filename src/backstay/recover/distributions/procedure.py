@@ -1,7 +1,5 @@
 """The facts that the module of a distribution gets, and the procedure that it returns."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum

@@ -4,8 +4,6 @@ The snapshot has the certificate authorities too, encrypted with the token of th
 reads the configuration files, but neither the flags nor the variables of the unit.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Talos: all control-plane nodes are wiped, and one is bootstrapped from a snapshot. The nodes have no shell."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Writes a compressed tar archive durably. Each directory precedes its files, because k0s does not create missing directories."""
 
-from __future__ import annotations
-
 import contextlib
 import gzip
 import io

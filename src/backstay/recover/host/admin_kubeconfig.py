@@ -3,8 +3,6 @@
 That is often the address of a load balancer or of kube-vip, which can be down although every API server is ready.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

@@ -5,8 +5,6 @@ while it is outside the kubelet's directory. The original is kept beside the jou
 stays guarded: with the original manifest, etcd would found an empty cluster beside the old one.
 """
 
-from __future__ import annotations
-
 import contextlib
 from pathlib import Path
 

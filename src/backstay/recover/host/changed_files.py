@@ -1,7 +1,5 @@
 """A view of a host's files as they will be after a planned change."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

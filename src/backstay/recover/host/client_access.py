@@ -4,8 +4,6 @@ They know the server name and the CA that kubeadm publishes in the ConfigMap `cl
 nothing about that, because a reinstallation may have written another address into it.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 from http import HTTPStatus

@@ -3,8 +3,6 @@
 Called by the steps of every plan. Each function may be called again after any interruption.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import stat

@@ -3,8 +3,6 @@
 Called by `facts` before it reads the snapshot. Changes nothing.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Keys that its EncryptionConfiguration lacks come from the backups. The new file 
 rollback puts the old one back. No plan and no journal contains a key.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

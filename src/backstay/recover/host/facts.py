@@ -4,8 +4,6 @@ Reads only. All facts come from the interface `Host` and from discovery. If a ho
 to which they were moved.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 `doctor` says "do not restore" for each of these signs, and `recover` stops at each. Changes nothing.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ kubeadm's `kubelet.conf` names a file that the kubelet renews by itself. Without
 runs no static pod. Backups of earlier releases lack the file, and in an old backup it may have expired.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Notices that the recovered data is from another release of Kubernetes than the host's manifests, as after a failed upgrade."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Iterable, Iterator

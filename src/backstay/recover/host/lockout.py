@@ -5,8 +5,6 @@ can connect to it. Restoring the saved CA is harmful too if it was replaced on p
 by default. `saved_pki` installs the saved files.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field

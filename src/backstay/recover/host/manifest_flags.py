@@ -4,8 +4,6 @@ The host's manifests keep their images, probes and resources, because only those
 The saved files must already have passed through `relocation`. This module reads the host, but does not change it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import posixpath
 import re

@@ -4,8 +4,6 @@ The companions first go to a temporary directory, from which the plan reads them
 installs them. The manifests of the control plane wait in `aside`, like those of a host that stands by, until the data is in place.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import ipaddress

@@ -1,7 +1,5 @@
 """The steps that a new host needs, whether it founds a cluster or joins one."""
 
-from __future__ import annotations
-
 from backstay.host.member.data_dir_swap import remove_tree
 from backstay.host.member.kubelet import Kubelet
 from backstay.recover.host import control_plane, new_host

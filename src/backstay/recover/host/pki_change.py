@@ -5,8 +5,6 @@ host. Any other certificate keeps the host's private key, and is re-issued by th
 saved and the new names.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import contextlib

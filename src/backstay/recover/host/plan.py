@@ -4,8 +4,6 @@ Pure. `RecoverPlan`, `JoinPlan` and `StandByPlan` add their own fields. The jour
 process can resume it. So a new field needs a default, and no field may be renamed or removed.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path

@@ -4,8 +4,6 @@ Each check answers yes, no or unknown. "No" refuses, and so does a systemd that 
 because a check can be wrong and a recovery may be the only way forward. Any other "unknown" becomes a warning in the plan.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterable, Iterator

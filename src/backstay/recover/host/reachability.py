@@ -3,8 +3,6 @@
 Each host reads its own `PeerSettings`. `find_obstacles` compares them, and is pure. An unknown setting is no obstacle.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The manifests keep all their settings, because kubeadm's phases would drop setti
 encryption of Secrets. Each certificate that contains the old address is re-issued by the saved CA, with a new private key.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ipaddress
 import re

@@ -12,8 +12,6 @@
 Each file is replaced by one rename, and both versions are kept, so an interrupted change can be finished or undone from any state.
 """
 
-from __future__ import annotations
-
 import hashlib
 import posixpath
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ A leader whose log begins with entry 1 sends only that log, even if its database
 data. Each function returns a proven difference in words, or an empty string. The last step of a join compares all data.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Whether a plain `recover` lets this host join the other members, as the verdict on what this host sees. Pure."""
 
-from __future__ import annotations
-
 from typing import NamedTuple, assert_never
 
 from backstay import errors

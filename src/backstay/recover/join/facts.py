@@ -3,8 +3,6 @@
 Reads only. Until a join ends, a cluster of three members does not tolerate another failure.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

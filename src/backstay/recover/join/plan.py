@@ -3,8 +3,6 @@
 Pure. Ids are in hex, and seconds are estimates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime

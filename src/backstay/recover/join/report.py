@@ -1,7 +1,5 @@
 """The report of a join. Fields are stable JSON; seconds are measured."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

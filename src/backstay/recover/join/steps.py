@@ -9,8 +9,6 @@
 Called by `recovery`.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

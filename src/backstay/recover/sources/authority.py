@@ -1,7 +1,5 @@
 """The certificate authority that an API server publishes in etcd. Each installation has its own, so it identifies a cluster."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Iterator

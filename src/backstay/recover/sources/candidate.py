@@ -1,7 +1,5 @@
 """A source that a recovery could use. Finding a candidate is cheap; its data is fetched only if the comparison needs it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@
 `choose` takes exactly the source that it is given.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

@@ -4,8 +4,6 @@ A source is left out if it is damaged, empty, of another cluster, or was given u
 never absent. A backup whose fingerprint this host remembers is fetched only if it may be chosen.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Sequence
 from functools import partial

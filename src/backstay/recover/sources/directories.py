@@ -1,7 +1,5 @@
 """Finds the data directories of this host: the member's own, and those that a person or a recovery has moved aside."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Finds snapshot files: in the directories in which `doctor` looks, and among the plain copies in a bucket."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Recognises the data of a cluster that `kubeadm init` has just created, and that nobody has used yet."""
 
-from __future__ import annotations
-
 import re
 
 from backstay.history.fingerprint import Fingerprint, KeyKind, key_hash, kind_of

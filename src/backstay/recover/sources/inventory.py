@@ -3,8 +3,6 @@
 They have fingerprints, so no key and no value of etcd leaves the host.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ Cluster ids prove nothing: etcd computes them from its flags, and each recovery 
 certificate authority in etcd, and each installation has its own authority. Without an API server, the peer addresses decide.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Nobody has signed them, so a recovery installs none. It takes only keys from them, which prove themselves by decrypting the data.
 """
 
-from __future__ import annotations
-
 import glob
 import io
 import tarfile

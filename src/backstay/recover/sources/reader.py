@@ -10,8 +10,6 @@
 Changes nothing on the host. Downloads go to a temporary directory, which is created when it is first needed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import shutil

@@ -4,8 +4,6 @@ After a disk was emptied, a timer goes on and saves the empty cluster. Those bac
 are the last ones of the history before. Without a key, only lineages and times can be read.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from contextlib import contextmanager, suppress

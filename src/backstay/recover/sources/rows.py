@@ -1,7 +1,5 @@
 """One source as a row of a plan."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import datetime
 

@@ -4,8 +4,6 @@ Its manifest, its small buckets and the fingerprint on this host have everything
 the plan also reads the batches.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """A storage that could not be read. It blocks no recovery, but it forbids the answers "healthy" and "no backup"."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """Stops and starts a control plane whose etcd is on other hosts. Its caches must not outlive the data that a recovery replaces."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

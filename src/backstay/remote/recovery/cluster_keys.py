@@ -1,7 +1,5 @@
 """Compares the EncryptionConfigurations of all hosts, on the administrator's machine. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The second guard's test of the network: the connections that a plan needs are tried before it stops a member."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

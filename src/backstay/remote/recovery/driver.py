@@ -7,8 +7,6 @@
 Each arrow waits for all hosts. So the old and the new cluster never run at the same time, wherever the driver is interrupted.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Each host stores its new EncryptionConfiguration before any journal begins, so that --resume needs no backup and no identity.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs on each host before the plan: the state of its member, and the sources that it could recover from. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from enum import Enum

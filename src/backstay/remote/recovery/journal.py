@@ -3,8 +3,6 @@
 The steps are not in this journal. They are in the host's own journals, which begin after the one that its first line names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The backups after a recovery of several hosts. New machines get the set-up that the cluster had before."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime

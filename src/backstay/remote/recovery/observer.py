@@ -1,7 +1,5 @@
 """Asks all hosts, and makes the state of the cluster from their answers. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """The saved keys of a cluster on all its hosts. They change everywhere or nowhere, because a client may reach any host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 

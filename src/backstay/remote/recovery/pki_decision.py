@@ -1,7 +1,5 @@
 """Decides which CAs all hosts of a plan end up with. The hosts are only read."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The plan for all hosts, as a value. Each host keeps a copy in its journal, so a new field needs a default."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path

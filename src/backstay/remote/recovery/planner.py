@@ -3,8 +3,6 @@
 observe the members -> read the sources -> decide -> preview each host's part -> ask the two guards
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Runs on a host before anything is stopped: makes the plan of its part, so that each refusal comes first. Changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The errors of `recover --hosts` for the verdicts that are no plan, and for mistakes in the list of hosts. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import assert_never

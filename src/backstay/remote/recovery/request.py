@@ -1,7 +1,5 @@
 """The options that each host gets. Only the host that must decrypt a backup also gets the secrets, and keeps them in memory."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

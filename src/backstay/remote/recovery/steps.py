@@ -1,7 +1,5 @@
 """Runs on a host after the confirmation. Each step looks into the host's journals first, so the driver may repeat it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A join of a host whose cluster accepts clients only on loopback addresses: the host gets a `Tunnel` to each member."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace

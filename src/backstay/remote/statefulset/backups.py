@@ -1,7 +1,5 @@
 """The CronJob of backstay that backs up a StatefulSet. A recovery takes its image, its backstay.toml and its Secrets."""
 
-from __future__ import annotations
-
 import copy
 import tomllib
 from collections.abc import Iterator

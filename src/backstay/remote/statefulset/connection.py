@@ -1,7 +1,5 @@
 """Starts a Job for each volume of a StatefulSet, and a session in each Job. `kubectl exec` takes the place of ssh."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """`doctor --statefulset`: each Job examines its member, and the API server adds the state of the pod."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The recovery of several hosts, for pods: the outage is a scale to zero, and the CronJob makes the backup at the end."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds what would undo a recovery of a StatefulSet, or would delete its data. Changes nothing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -3,8 +3,6 @@
 It lacks the labels of etcd's pods, so no Service leads to it. It ends with its session, and Kubernetes then deletes it.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

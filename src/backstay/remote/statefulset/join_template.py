@@ -7,8 +7,6 @@ would then delete all pods, with their data. Two rules prevent that, wherever th
 * The old updateStrategy comes back only if each pod has the revision of the template.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The session is not the main process of the Job, because the output of that process would go into the logs of the cluster.
 """
 
-from __future__ import annotations
-
 import fcntl
 from collections.abc import Iterator
 from contextlib import contextmanager

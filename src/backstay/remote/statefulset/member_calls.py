@@ -1,7 +1,5 @@
 """Runs in the Job of a pod, and needs no volume: asks its member, and changes the members of its cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

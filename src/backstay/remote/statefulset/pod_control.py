@@ -5,8 +5,6 @@ script. The image is the one thing in a container that can be changed. To start 
 also ends the kubelet's pauses between the starts of a failing container.
 """
 
-from __future__ import annotations
-
 import threading
 from datetime import datetime
 

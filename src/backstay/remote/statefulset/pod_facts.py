@@ -1,7 +1,5 @@
 """The cells of the fact sheet that the API server knows about a pod. They need neither a Job nor a volume."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping
 from pathlib import PurePosixPath

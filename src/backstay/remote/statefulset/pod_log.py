@@ -1,7 +1,5 @@
 """The last hour of etcd's log in a pod, and its crashes, as the API server reports them."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What the API server shows of etcd's pods. `doctor` answers with this if no Job can examine any of them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

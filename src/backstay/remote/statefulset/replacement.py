@@ -6,8 +6,6 @@ The others have every acknowledged write, and none of them restarts. A repetitio
 still copying, and otherwise begins anew.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Only a pod with its own data can rejoin. So scaling up is advised only if the cl
 volumes, those pods could bootstrap a second cluster.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from backstay.doctor.subjects import process, quorum

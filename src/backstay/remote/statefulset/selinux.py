@@ -5,8 +5,6 @@ with another level can use them afterwards. So a Job may mount a claim only if i
 relabelled.
 """
 
-from __future__ import annotations
-
 import errno
 import re
 

@@ -5,8 +5,6 @@ takes a login from ETCDCTL_USER. But backstay cannot see which script an image h
 which pass --user. So it neither refuses nor sets the variable.
 """
 
-from __future__ import annotations
-
 from backstay.cluster.etcd_binary import version_numbers
 
 _OLDEST_IMAGE = (3, 6)

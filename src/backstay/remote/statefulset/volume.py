@@ -1,7 +1,5 @@
 """Runs in the Job of a volume: makes it a host for the other functions of a session."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """A StatefulSet that runs etcd, and its pods."""
 
-from __future__ import annotations
-
 import copy
 import posixpath
 import re

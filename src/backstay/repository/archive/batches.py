@@ -5,8 +5,6 @@ its field `before` is the SHA-256 in the name of the previous batch. No manifest
 signed notes. `open_batch` checks the notes, and `require_content` checks the records.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Sequence
 from dataclasses import replace

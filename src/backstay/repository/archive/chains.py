@@ -12,8 +12,6 @@ A batch of a revoked key counts if the root key has confirmed it at the revocati
 with the key can produce neither.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple

@@ -5,8 +5,6 @@ batches after that backup: a chain is useless without its beginning, even if tho
 because it is damaged, or because its key is not trusted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, timedelta
 from functools import cache

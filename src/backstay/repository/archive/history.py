@@ -5,8 +5,6 @@ snapshot. Then the records that the state run of the backup lacks become its his
 needed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ backup. A repository can have hundreds of thousands of them, so only the days fr
 batches of every other day are read as a sample, because the clock of the follower may have been wrong.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ A day has millions of records, but few keys. So each batch is read once, and has
 of batches, and also tells which keys they delete. If there is none, callers merge the batches.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Sequence

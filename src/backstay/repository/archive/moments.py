@@ -8,8 +8,6 @@ A restore compacts further (`to_restore`). The archive has every change, also th
 With all of them, the database could be many times as large as the source ever was, and exceed its quota.
 """
 
-from __future__ import annotations
-
 import copy
 from collections import deque
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -12,8 +12,6 @@
 No manifest names a batch, so the notes of a batch are signed. The signature also covers the records, through their hash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

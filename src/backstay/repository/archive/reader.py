@@ -1,7 +1,5 @@
 """Reads the windows after the backups of a repository, each when it is first needed. `timeline` and `garbage` use this module."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The times that the archive covers without a gap: the rows of `backstay list`, and what a plan would lose."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

@@ -11,8 +11,6 @@ The timeline is computed from signed contents and from names. Modification times
 state: a clock may show the same second twice, and then the second means the later state.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

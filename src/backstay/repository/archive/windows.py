@@ -4,8 +4,6 @@ The records come from the next backup if it has taken them over, otherwise from 
 a second into a revision: they have the newest revision of each second in which the follower asked etcd.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property

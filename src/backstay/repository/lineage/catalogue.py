@@ -12,8 +12,6 @@ A catalogue shows the result of all maintenance commits (`point_states`): `point
 runs take the place of the runs that they replace. So readers need not handle maintenance.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ into account and tries the next number. So each commit takes all earlier ones in
 Manifests that a writer has seen before must still exist, or be below the floor of a sweep; else the repository was rolled back.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable
 from dataclasses import replace

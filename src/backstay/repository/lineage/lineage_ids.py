@@ -5,8 +5,6 @@
 Earlier releases made all 16 digits at random. Such an id says nothing about its cluster.
 """
 
-from __future__ import annotations
-
 import hashlib
 
 

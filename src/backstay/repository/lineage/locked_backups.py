@@ -7,8 +7,6 @@ Without a secret key, a host reads only its own backups of one day. So every sea
     a locked backup that could change it is never passed over in silence: the search ends with `key_needed`
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import timedelta
 

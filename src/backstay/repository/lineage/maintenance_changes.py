@@ -11,8 +11,6 @@ later committer has read the sweep, and the sweep has taken every earlier commit
 deleted.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from backstay.crypto.object_encryption import damaged

@@ -4,8 +4,6 @@ Everybody with access to the storage can read the lineage, sequence, time, and t
 the source and the tags are in a sealed part, which only the recipients of the repository can open.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json

@@ -6,8 +6,6 @@ revoked writer, if a sweep has deleted runs of the backup, or if the cluster has
 catalogue. Damage of older manifests is not noticed; `list`, `status` and `verify` report it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from backstay.repository import object_names

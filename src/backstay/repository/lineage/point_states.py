@@ -12,8 +12,6 @@ Anybody with a writer's key can make maintenance commits. So these commits alone
 the policy to each point again, and proves each merged run.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What the host of a backup says about it in the manifest: signed, and readable without a key."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

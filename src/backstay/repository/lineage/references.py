@@ -5,8 +5,6 @@ Consecutive manifests repeat the same text for a run. `parse_manifest` looks tha
 manifests share one object for it. Most lists also begin like the list before them, and `_Repeated` decodes only the rest.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import lru_cache

@@ -8,8 +8,6 @@ later. Everything else is checked each time: the order of the manifests, and whe
 Whoever can write to the state directory could also replace the root key in it, so this file gives nobody more power.
 """
 
-from __future__ import annotations
-
 import contextlib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The newest backup is the one with the newest data. That of a member without a quorum may have older data than its time says."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.formats.comparison import Outcome

@@ -6,8 +6,6 @@ Readers report the note but never follow it, because a stolen host key could oth
 location, so it is never copied. Its name contains the repository ID so that it does not apply to a new repository there.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Signed notes beside the manifests: facts, tags, proofs. Each is a separate object; invalid or untrusted ones are ignored."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import datetime

@@ -7,8 +7,6 @@ detects a slot with a wrong key. The proof records how many epochs could be open
 that opened all epochs.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime

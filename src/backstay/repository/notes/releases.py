@@ -6,8 +6,6 @@ Either somebody has compared the backups afterwards, which any writer may do, or
 An invalid release is ignored, so its backups stay.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from datetime import datetime

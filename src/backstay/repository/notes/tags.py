@@ -7,8 +7,6 @@ same tag, the tag refers to the newest of these points. So users move a tag by g
 are ignored.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime

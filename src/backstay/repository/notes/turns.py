@@ -9,8 +9,6 @@ turns/<cluster>/notices/auth-state-on-7             when a host first saw this r
 turns/<cluster>/notices/auth-backup-2026112514      the claim of this hour's backup for a change to users or roles
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import re

@@ -6,8 +6,6 @@ Wherever backstay shows "verified", it takes the level and the date from these f
 content of a point, so it is public like the names of runs. Facts are ignored unless a trusted writer has signed them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime

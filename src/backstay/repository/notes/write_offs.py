@@ -6,8 +6,6 @@ Readers ask for them only when they meet damage. A write-off gives a maintainer 
 and permits no deletion.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from typing import NamedTuple

@@ -5,8 +5,6 @@ In any state in between, the object is Terminating, and a restored cluster would
 show the timestamp; then the result says so, or is refused.
 """
 
-from __future__ import annotations
-
 import re
 
 from backstay import errors

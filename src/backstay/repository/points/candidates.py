@@ -3,8 +3,6 @@
 To find the newest backup, the last manifests are enough. To find any other backup, the whole catalogue is read.
 """
 
-from __future__ import annotations
-
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.newest import read_newest
 from backstay.repository.points.selection import LATEST

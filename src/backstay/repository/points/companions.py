@@ -9,8 +9,6 @@ So the people who restore the data of a cluster need no access to its PKI. Paths
 its path, size and hash have been checked. This module writes no files.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

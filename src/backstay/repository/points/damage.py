@@ -1,7 +1,5 @@
 """Tells which backups are affected by reported damage. Reports and write-offs only say where to look; the files decide."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 

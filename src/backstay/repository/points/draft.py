@@ -1,7 +1,5 @@
 """The types for making a point: its facts, its writer, its place in a lineage, and the committed point."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import field
 from datetime import datetime

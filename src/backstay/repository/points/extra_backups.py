@@ -3,8 +3,6 @@
 In format 2, the manifest says that a backup is one. Format 1 has no such field, so such a backup has an ordinary tag instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.errors.suggest import fragment

@@ -5,8 +5,6 @@ public documents, so it needs no identity. A point never continues a merged run:
 the merged run is equivalent to the original runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import datetime, timedelta
 

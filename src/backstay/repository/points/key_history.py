@@ -1,7 +1,5 @@
 """The versions of one key in a repository, newest first: in its backups, in their histories, and in the archive."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from functools import partial
 from itertools import chain

@@ -9,8 +9,6 @@ frames that overlap them. Reading all keys takes one pass over the runs. Nothing
     with `seek`         that each run is the one in the manifest (`RunReader.authenticate`)
 """
 
-from __future__ import annotations
-
 import heapq
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence

@@ -9,8 +9,6 @@ Both functions leave out the records that a run lists as vanished. If two runs h
 belong to two histories. This is always an error.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable, Iterator, Set
 

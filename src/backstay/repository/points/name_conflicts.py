@@ -5,8 +5,6 @@ clusters are running, unless it comes back with a lower revision: an emptied etc
 The id is in the sealed part of a manifest, so the check needs an identity (a private key).
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping, Sequence
 from datetime import timedelta

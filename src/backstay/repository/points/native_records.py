@@ -3,8 +3,6 @@
 If a function returns None, the caller uses the Python implementation in `reader`, `merge`, `source` and `repository.external_sort`.
 """
 
-from __future__ import annotations
-
 import os
 from array import array
 from collections import deque

@@ -5,8 +5,6 @@ delta     the records since the last point of this writer
 entries   the elements of all buckets except `key`, which has the records
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from datetime import datetime

@@ -4,8 +4,6 @@ The digest is compared at the end of an iteration. If the iteration raises an er
 callers write files under temporary names, and delete these files after an error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import groupby

@@ -22,8 +22,6 @@ the nearest states. If the points belong to several clusters, only an id is acce
 Otherwise a user might restore another cluster because its backup happened to be newer.
 """
 
-from __future__ import annotations
-
 import difflib
 import re
 from collections.abc import Callable, Sequence

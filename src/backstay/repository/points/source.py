@@ -5,8 +5,6 @@ the source once. It finds the newest record of each key and the records that an 
 computes a digest of each record, a digest of the state, and a digest of all kept records.
 """
 
-from __future__ import annotations
-
 import hashlib
 from array import array
 from bisect import bisect_left

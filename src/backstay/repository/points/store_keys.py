@@ -4,8 +4,6 @@
 manifest, so reading them needs an identity (a private key).
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterable, Mapping, Sequence
 

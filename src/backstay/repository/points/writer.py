@@ -5,8 +5,6 @@ the writer remembers this point and can continue it (see `incremental`). Otherwi
 `back_up` reads only the public documents of the repository, so the writer needs no identity.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from backstay import errors

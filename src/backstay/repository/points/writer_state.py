@@ -8,8 +8,6 @@ The line and the arrays are compressed together, as one zstd frame. The memory c
 thief of the file cannot read keys or values, but can check guesses. If the memory is lost, the next backup is a base.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from array import array

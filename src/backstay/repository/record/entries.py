@@ -1,7 +1,5 @@
 """The entries of the record. They have times, names of hosts and repositories, ids and codes, but no key or value of etcd."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from enum import Enum
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Records what the commands do. No function raises an error: the work is done, and `report` calls unrecorded time unknown."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime

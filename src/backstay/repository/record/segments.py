@@ -9,8 +9,6 @@ segment names the segments that it covers: readers skip those, and a sweep delet
 stored, with the fields that only a later release understands. A segment with an unknown feature raises `REPOSITORY_NEWER`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import json

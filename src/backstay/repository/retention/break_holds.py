@@ -3,8 +3,6 @@
 They are ordinary holds with a `break_kind`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace

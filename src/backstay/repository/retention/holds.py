@@ -8,8 +8,6 @@ points are kept: a hold that cannot be read is an error, and a release that cann
 is random, so nobody can block a release by taking its name.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -10,8 +10,6 @@ if the holder is dead. Before each batch of deletions the holder checks that its
 avoids double work. Safety comes from the order of commits, and does not depend on clocks.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Iterator

@@ -8,8 +8,6 @@ checks for pins, then deletes. A restore creates its pin, then checks for sweeps
 finds the sweep.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

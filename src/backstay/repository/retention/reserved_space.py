@@ -7,8 +7,6 @@ backstay deletes the `gc/room-N` objects one by one until the write succeeds. If
 and the oldest results of verifications.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Callable, Iterator

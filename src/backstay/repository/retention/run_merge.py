@@ -8,8 +8,6 @@ The newest record of every key, which is the state, is always kept. The merged r
 second reading of the runs that it replaces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The last frame of a run: a summary and the index of frames, as compressed JSON (docs/formats/repository.md, 5)."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, NamedTuple
 

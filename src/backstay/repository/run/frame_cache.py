@@ -1,7 +1,5 @@
 """Keeps the records of the frames that were read last, because a command asks for neighbouring keys again and again."""
 
-from __future__ import annotations
-
 import threading
 from collections import OrderedDict
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ Reading the whole run also checks the SHA-256 in its name. Reading a part relies
 one window of sealed bytes and one frame.
 """
 
-from __future__ import annotations
-
 import hashlib
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence

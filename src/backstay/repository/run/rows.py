@@ -14,8 +14,6 @@
 main revision. An entry of another bucket has three parts: bucket, key and value. The length of each part is stored before the part.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

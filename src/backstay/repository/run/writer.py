@@ -5,8 +5,6 @@ complete, and can read the file again for a second attempt. If the store is on a
 destination, to avoid a second copy.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator

@@ -8,8 +8,6 @@ for any time. So the batches that count are listed by the hashes in their names,
 A confirmation belongs to one revocation. If the owner revokes the same key again from an earlier backup on, it no longer applies.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime

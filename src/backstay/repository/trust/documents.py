@@ -10,8 +10,6 @@ Every writer may maintain, unless a document restricts some writers to backups. 
 of the repository.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Mapping

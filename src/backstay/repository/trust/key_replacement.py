@@ -10,8 +10,6 @@ Until step 4, the old keys do everything as before. From then on, the new ones d
 finishes an interrupted one.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass

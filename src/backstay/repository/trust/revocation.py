@@ -4,8 +4,6 @@ Without a first untrusted backup, everything that the writer has stored stays va
 was stolen before the revocation. Then nobody knows which batches the thief has signed, and none of them is confirmed.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Sequence
 from dataclasses import replace

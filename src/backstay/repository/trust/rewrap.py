@@ -8,8 +8,6 @@ A slot that the storage has locked stays until the lock expires; this is reporte
 open earlier copies of the repository. They cannot open backups of the next epoch, which begins with the change of trust.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -8,8 +8,6 @@ Backups are not changed. After a new trust document, writers begin a new epoch, 
 `rewrap` updates the key slots of earlier epochs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

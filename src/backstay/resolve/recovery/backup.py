@@ -1,7 +1,5 @@
 """Ends a recovery with a backup. The new log continues no older backup, so a second accident would lose all later writes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial

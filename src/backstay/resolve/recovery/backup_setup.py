@@ -3,8 +3,6 @@
 `recover` does not run them: the machine may be a spare for a rehearsal, which must not write to the repositories of production.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

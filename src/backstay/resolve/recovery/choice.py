@@ -1,7 +1,5 @@
 """Turns the options of `backstay recover` into the source of its plan: on any host, on a new host, or for a distribution."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import tempfile

@@ -1,7 +1,5 @@
 """Finds the cluster in backstay.toml that has the address of an etcd, and the backups of this cluster, for `doctor`."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Where `doctor` looks: at the given files, or at the etcd of this host and the backups that backstay.toml names for it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime

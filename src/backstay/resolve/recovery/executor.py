@@ -1,7 +1,5 @@
 """Executes every confirmed recovery, with and without --hosts: carries it out, records it, backs up, and looks at the result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """Prepares the recovery of one host, in the same way for a person at that host and for a command with --hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

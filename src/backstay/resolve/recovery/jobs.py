@@ -1,7 +1,5 @@
 """The jobs of `recover` on one host: what each checks, and what it does once a person has agreed. `cli` only shows and asks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 The programs are restarted in place, and no manifest moves. After an interruption, the same command finishes the work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

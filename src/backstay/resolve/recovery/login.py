@@ -3,8 +3,6 @@
 `sudo` passes on no variables, and in an outage nobody should have to search for a password that the host already has.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The backups that this host remembers of its own etcd. They name the other members too, and survive the loss of etcd's disk."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`doctor` on one host as a job: examine, plan a repair, carry it out. A person at the host and --hosts take the same steps."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 A location that cannot be opened becomes a candidate with a problem, so that the plan names it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import replace

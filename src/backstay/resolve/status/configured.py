@@ -3,8 +3,6 @@
 `status` imports this module only when it needs the configuration, because the imports are slow.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence

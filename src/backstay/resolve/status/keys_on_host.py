@@ -1,7 +1,5 @@
 """Checks that the backups of a cluster would still be readable after the loss of this host, and with it of its private keys."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime

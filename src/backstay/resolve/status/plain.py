@@ -1,7 +1,5 @@
 """The state of the clusters in a place with plain files, without their promises."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from backstay.backups.agent.plain_state import plain_breaks, plain_state

@@ -1,7 +1,5 @@
 """A machine that `recover` has rebuilt has backstay.toml, but makes no backup until it has signing keys and a timer."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The troubles of the places to which this host has saved backups without a backstay.toml, for `doctor`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from pathlib import Path

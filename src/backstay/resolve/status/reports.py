@@ -5,8 +5,6 @@ are in the cache. Elsewhere a remote repository would get thousands of requests,
 there, and says so.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The state of the clusters in one repository, without their promises."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Reports that a recovery has left the keys of a new installation in place, so that the nodes and users are locked out."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from dataclasses import replace

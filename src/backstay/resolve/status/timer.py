@@ -1,7 +1,5 @@
 """Notes that the systemd timer of this host was removed, or is slower than the one that `deploy` would write today."""
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Counts calls, messages and bytes by method, for `/metrics`."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from backstay.server.calls.methods import STREAMS, Op

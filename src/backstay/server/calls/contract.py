@@ -13,8 +13,6 @@ There are two transports. `native/` uses the Rust extension. `grpcio/` uses the 
 not support.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal, NewType, Protocol

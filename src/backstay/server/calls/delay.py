@@ -3,8 +3,6 @@
 The cause does not matter: a large request, a page fault, or a paused machine. Each of them makes a tick late.
 """
 
-from __future__ import annotations
-
 import math
 from collections import deque
 

@@ -14,8 +14,6 @@ tell how much of its batch was applied.
 Call all methods except `post` on the event loop's thread. `native/inbox.py` extends this class for the native transport.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """All methods with their gRPC paths, and which of them stream. The numbers are used only inside backstay."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 

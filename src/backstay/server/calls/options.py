@@ -1,7 +1,5 @@
 """The settings for gRPC calls, which are the same for every transport."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from backstay.store.limits import MAX_REQUEST_BYTES

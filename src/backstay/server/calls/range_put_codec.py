@@ -5,8 +5,6 @@ protobuf. A Range also stays protobuf if it may read many keys, as any range at 
 tuple has no place for one of its fields (bounds of revisions, an unknown sort order).
 """
 
-from __future__ import annotations
-
 from typing import cast
 
 from backstay.etcd.pb import rpc_pb2

@@ -7,8 +7,6 @@ A real etcd does not support reflection. backstay's own protobuf packages have a
 another etcd client. Reflection reports the names without the prefix. The versions v1 and v1alpha have the same messages.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorProto

@@ -5,8 +5,6 @@ includes messages that are still held for the journal. If a client sends request
 reading from this client.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator

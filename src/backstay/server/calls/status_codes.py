@@ -1,7 +1,5 @@
 """gRPC status codes by number and name, and the statuses that a server sends without asking the store."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from backstay.server.calls.contract import Status

@@ -1,7 +1,5 @@
 """Handlers for grpcio: each puts its call into the inbox, and waits for the answer."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -1,7 +1,5 @@
 """The frontend over grpcio: a grpcio server on an inner socket, and a multiplexer for each address."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Sequence

@@ -13,8 +13,6 @@ dynamic table, the name might be `:path`, so the value is checked too. grpcio ha
 guard can also report `:authority`, the server name that a client uses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import lru_cache
 

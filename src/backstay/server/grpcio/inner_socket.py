@@ -4,8 +4,6 @@ grpcio can only listen on a path. So the path exists for a moment, in a private 
 connects through an open descriptor of the socket's inode, by `/proc/self/fd`. If the process is killed, no file remains.
 """
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Callable

@@ -16,8 +16,6 @@ The multiplexer decrypts TLS itself, because grpcio cannot select TLS versions a
 before the first call, and cannot share the port.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

@@ -1,7 +1,5 @@
 """Finds the real client of a connection that a multiplexer has opened to grpcio."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 

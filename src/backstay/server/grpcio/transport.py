@@ -4,8 +4,6 @@ The server runs on the event loop that calls `start`, which is the store's threa
 The inbox keeps the calls in order, and holds each answer until the journal is on disk. HTTP requests use the same inbox.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 import grpc

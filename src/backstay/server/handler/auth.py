@@ -5,8 +5,6 @@ bcrypt is slow on purpose, so hashes are computed on other threads. Log entries 
 applied.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Mapping
 from dataclasses import replace

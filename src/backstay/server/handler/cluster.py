@@ -6,8 +6,6 @@ commits writes alone, although a real etcd would need the votes of the added mem
 no data that could conflict with these writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from urllib.parse import urlsplit

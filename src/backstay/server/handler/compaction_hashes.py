@@ -5,8 +5,6 @@ compaction begins while the hash for the first compaction is being computed, the
 waits for the second compaction.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from backstay.errors import FormatError

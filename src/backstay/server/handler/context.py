@@ -1,7 +1,5 @@
 """What all services share: the engine, the transport, logins, response headers, and the log entries of the current batch."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -3,8 +3,6 @@
 Every refusal has the code Unknown, as in etcd.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The handler passes each call of a batch to its service, and returns the replies. `calls/contract.py` defines its interface."""
 
-from __future__ import annotations
-
 from time import perf_counter
 
 from google.protobuf.message import DecodeError

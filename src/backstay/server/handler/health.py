@@ -4,8 +4,6 @@ Check     request {1 service}      response {1 status}                     other
 Watch     request {1 service}      the same response once, then no more    other service names: SERVICE_UNKNOWN
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from backstay.errors import FormatError

@@ -1,7 +1,5 @@
 """The handler's interface to the process that runs it: sizes, checkpoints, snapshots, threads. `StoreRunner` implements it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol

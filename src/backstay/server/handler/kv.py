@@ -4,8 +4,6 @@ Simple puts, reads of one key, and Kubernetes' update transaction use faster met
 `Engine.execute`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

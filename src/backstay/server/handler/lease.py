@@ -1,7 +1,5 @@
 """The service Lease: grant, revoke, time to live, list, and the stream of keep-alives."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from backstay.etcd.pb import rpc_pb2 as rpc

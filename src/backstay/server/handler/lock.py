@@ -1,7 +1,5 @@
 """The service Lock (v3lock): a call is answered when it has the lock. Every refusal has the code Unknown, as in etcd."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from backstay.etcd.pb import lock_pb2

@@ -4,8 +4,6 @@ A caller creates its key, unless the key exists, and waits until all older keys 
 keys, so clients that implement locks themselves can wait in the same queue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

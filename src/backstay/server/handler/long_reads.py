@@ -3,8 +3,6 @@
 The engine has executed the request before, so every slice is read from history. A compaction that would remove this history waits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator
 from typing import NamedTuple
 

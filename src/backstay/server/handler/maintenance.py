@@ -3,8 +3,6 @@
 Hashes and snapshots read the whole store, so other threads make them. They show the store as it was at the moment of the request.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Iterator, Mapping

@@ -4,8 +4,6 @@ The first chunk has 10 keys. After a small chunk, the next chunk has twice as ma
 many. The last chunk also has the header, `more` and `count`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from backstay.errors import FormatError

@@ -1,7 +1,5 @@
 """Converts clients' requests from protobuf to the engine's types, and checks transactions that the protobuf library refuses."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from operator import attrgetter
 from typing import Any

@@ -1,7 +1,5 @@
 """Encodes the engine's answers as protobuf. As in etcd, the headers inside a transaction contain only the revision."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 from backstay.etcd.pb import kv_pb2

@@ -1,7 +1,5 @@
 """The interface of a gRPC service: unary methods, and streaming methods."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The responses to the transaction with which Kubernetes updates a key (`formats.requests.kubernetes_update`)."""
 
-from __future__ import annotations
-
 from backstay.formats.protowire import varint
 from backstay.server.handler.context import HandlerContext
 

@@ -7,8 +7,6 @@ from history. So memory is bounded, and no event is lost.
 A batch of many events is encoded in slices. Meanwhile, the later batches of the same stream wait in a queue.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@
 EVENT      [08 01: deletion]  12 KEYVALUE  [1a KEYVALUE: previous]
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
 from backstay.formats import mvcc

@@ -5,8 +5,6 @@ The library h11 handles the protocol. This module handles the socket, the size l
 stay in the socket.
 """
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import logging

@@ -7,8 +7,6 @@
 The checks really read a key, through the inbox like every client. So a store that does not answer is not healthy.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable

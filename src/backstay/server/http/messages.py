@@ -1,7 +1,5 @@
 """A request of HTTP/1.1 and its response, as types for the services behind `HttpConnection`."""
 
-from __future__ import annotations
-
 import asyncio
 import html
 from collections.abc import AsyncIterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The metrics without labels that dashboards and alerts for etcd use: name, type and meaning, in the order of the page."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.telemetry.histograms import doubling

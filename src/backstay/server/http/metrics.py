@@ -7,8 +7,6 @@
 The library prometheus-client is not used, because it would count everything a second time: the store already has most numbers.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import time

@@ -1,7 +1,5 @@
 """Selects the service for each HTTP path: gateway, health, version or metrics. The answers have the same texts as etcd's."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import posixpath

@@ -1,7 +1,5 @@
 """What HTTP needs from the store: numbers for `/metrics`, and alarms for `/health`. Call it on the store's thread."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 

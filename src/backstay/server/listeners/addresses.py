@@ -1,7 +1,5 @@
 """Opens the sockets of a server, and checks its certificates, before anything else is done."""
 
-from __future__ import annotations
-
 import socket
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 There are two frontends: `server/native/frontend.py` uses the Rust extension, and `server/grpcio/frontend.py` uses grpcio.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """The addresses of a server, with the services and certificates for each."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Flag, auto
 from pathlib import Path

@@ -7,8 +7,6 @@ The handshake verifies the chain of a client's certificate. Afterwards, this mod
 in etcd, a certificate is revoked if the revocation list has its serial number, even if another authority has signed the list.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Opens the sockets to listen on. If that fails, the error has the system's own reason."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

@@ -4,8 +4,6 @@ OpenSSL verifies the chain of a client's certificate. If clients need a certific
 validity and the authority are checked for every connection, as in etcd.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """The frontend over the native wire: starts it with the settings and sockets, and stops it after it has answered all clients."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import resource

@@ -4,8 +4,6 @@ Calls over HTTP/1.1 go through the same inbox, one at a time. The wire holds eac
 Rust thread reports this to the wire through a shared object, the gate. So no Python code runs between the disk and the client.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Executor

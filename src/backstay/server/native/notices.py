@@ -1,7 +1,5 @@
 """Handles the notices of the wire, for example about certificates to check, connections of HTTP/1.1, and slow calls to log."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

@@ -4,8 +4,6 @@ Go accepts more kinds of keys than rustls with ring, for example P-521 and RSA w
 such a key, the wire asks Python to verify the signature (`native/src/wire/client_certificates.rs`).
 """
 
-from __future__ import annotations
-
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes

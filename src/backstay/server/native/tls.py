@@ -4,8 +4,6 @@ rustls does not support old ciphers, or keys on rare curves. If the settings nee
 server listens, and the server uses the grpcio frontend with OpenSSL instead.
 """
 
-from __future__ import annotations
-
 import ssl
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ periodic   keeps the history of the last `period`. It compacts after each period
 revision   keeps the last `revisions` revisions, and compacts every five minutes
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Makes and checks bcrypt hashes in etcd's format, `$2a$COST$...`. Hashing is slow, but does not hold Python's global lock."""
 
-from __future__ import annotations
-
 import bcrypt
 
 DEFAULT_COST = 10

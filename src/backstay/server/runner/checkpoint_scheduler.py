@@ -12,8 +12,6 @@ A checkpoint writes the records that are only in the log into the base, which is
 If a checkpoint fails, the store continues with its old base. The error is logged, and the checkpoint is tried again later.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable

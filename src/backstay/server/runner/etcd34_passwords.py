@@ -10,8 +10,6 @@ With only this entry, nobody could log in as the user on 3.4, not even the user.
 into the database file, where 3.4 can read them.
 """
 
-from __future__ import annotations
-
 import base64
 import logging
 

@@ -6,8 +6,6 @@ The steps are those of `store/durable/reencryption.py`. If a step fails, all val
 key change begins again. Everything runs on the store's thread. Only the wait for the log is on another thread.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable

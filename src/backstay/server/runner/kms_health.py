@@ -1,7 +1,5 @@
 """Warns when a KMS plugin stops answering. A running store does not need the plugin, but its next start does."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable
 from contextlib import suppress

@@ -7,8 +7,6 @@
 The time of a batch is divided evenly among its calls, because reading the clock for each call would cost a tenth of its time.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from operator import itemgetter

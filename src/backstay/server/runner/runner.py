@@ -8,8 +8,6 @@ A transport submits its entries to the runner, which passes them to the log and 
 Everything runs on the store's thread, except for checkpoints, snapshots and hashes.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Collects the numbers of a running store under the names of etcd's metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from backstay.formats.schema import AlarmType

@@ -12,8 +12,6 @@ Values must have the same types as in etcd: a number instead of a string is an e
 backstay reports them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@
 The meanings of the flags are short, because `backstay serve --help-all` shows them.
 """
 
-from __future__ import annotations
-
 from backstay.server.settings.flag_types import Flag, FlagSupport, FlagType, Group
 from backstay.store.limits import MAX_OPERATIONS, MAX_REQUEST_BYTES, SNAPSHOT_COUNT
 

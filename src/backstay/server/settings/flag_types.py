@@ -4,8 +4,6 @@ A flag is supported, accepted without effect (most of these concern other member
 if its value is not the default, because generated files contain every flag.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum

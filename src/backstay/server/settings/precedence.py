@@ -4,8 +4,6 @@ with a configuration file      only the file counts; flags and environment varia
 without a configuration file   flags and ETCD_* variables count; the same setting in both is an error
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from backstay import errors

@@ -4,8 +4,6 @@ If etcd only warns about a setting, the result has a notice with etcd's text. Tw
 --advertise-client-urls, the URLs to listen on are advertised, while etcd requires both settings. Port 0 means any free port.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """The checked settings of a server, as values."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum

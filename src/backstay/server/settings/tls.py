@@ -1,7 +1,5 @@
 """Reads the TLS settings: the certificates for client URLs, and the rules for client certificates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from backstay.server.settings.flag_types import Given, Notice

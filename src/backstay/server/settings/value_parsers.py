@@ -1,7 +1,5 @@
 """Converts the texts of settings to values. The error for an invalid text contains its source, such as `--name`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from pathlib import Path
 

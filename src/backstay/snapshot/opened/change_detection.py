@@ -16,8 +16,6 @@ A rename, a new link and `chmod` also update the ctime, but not the time of the 
 mtime.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import os

@@ -3,8 +3,6 @@
 The module `unpack` decompresses whole files, and the module `folder` decompresses only the beginning of each file.
 """
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import lzma

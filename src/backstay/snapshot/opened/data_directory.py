@@ -10,8 +10,6 @@ Somebody may have copied the database of another cluster into the directory. So 
 contradict the database (`store.foreign_database`).
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterable, Iterator
 from itertools import chain, takewhile

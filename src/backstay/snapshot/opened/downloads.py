@@ -6,8 +6,6 @@ The path of a download ends with its address, so that messages can name the addr
     DIRECTORY/address                                       the address as a command needs it, with `?endpoint=...`
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -8,8 +8,6 @@
 The file name is used only if the bytes are not enough: for OpenPGP, increments of etcd-backup-restore, and unfinished files.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

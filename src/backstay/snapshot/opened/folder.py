@@ -3,8 +3,6 @@
 `open_store` and `import` use this. kops, kubespray and OpenShift create folders with one snapshot and other files.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator
 from pathlib import Path

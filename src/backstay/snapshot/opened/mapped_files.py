@@ -3,8 +3,6 @@
 The mapped pages belong to the kernel's cache, so the process needs little memory of its own.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import fcntl

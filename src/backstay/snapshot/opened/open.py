@@ -7,8 +7,6 @@ If the file is of another known kind, the error names that kind. Otherwise, user
 search for another copy.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 from pathlib import Path

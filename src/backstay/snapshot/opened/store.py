@@ -4,8 +4,6 @@ Opening succeeds if the database has one valid meta page. The content is not ver
 damage.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack

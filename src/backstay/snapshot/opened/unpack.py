@@ -5,8 +5,6 @@ to a file without a name. No other process can open this file, and the file disa
 size has a limit, because a small compressed file can unpack to any size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import field

@@ -4,8 +4,6 @@ The module `unpack` uses this module. All files except the snapshot are ignored,
 certificates. An archive with two snapshots is refused.
 """
 
-from __future__ import annotations
-
 import tarfile
 import zipfile
 from collections.abc import Callable, Iterator, Sequence

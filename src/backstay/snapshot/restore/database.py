@@ -3,8 +3,6 @@
 `write_database` builds a new file in one pass. `convert_database` saves that pass if the source is a temporary file anyway.
 """
 
-from __future__ import annotations
-
 import contextlib
 import mmap
 from collections.abc import Callable, Iterator

@@ -4,8 +4,6 @@ All directories are written under temporary names. The root of a volume cannot b
 renamed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

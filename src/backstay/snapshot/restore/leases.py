@@ -1,7 +1,5 @@
 """The leases of a source with their keys, for a plan. Locks and leader elections are made of such keys."""
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence

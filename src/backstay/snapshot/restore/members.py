@@ -4,8 +4,6 @@ The error messages are those of etcd, so that scripts and people recognise them.
 DNS: two URLs are equal only if their texts are equal.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from urllib.parse import urlsplit

@@ -4,8 +4,6 @@
 module also writes all sentences that users read before a restore.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum
 from pathlib import Path

@@ -20,8 +20,6 @@ Unknown buckets and entries are kept, as in etcd.
                                                           revision 240 bumped by 1,000,000,000
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator
 from dataclasses import replace
 from itertools import chain

@@ -5,8 +5,6 @@ none, so the user must add `--skip-hash-check` to restore it. The content is alw
 any damage, and users would notice the loss only weeks later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path

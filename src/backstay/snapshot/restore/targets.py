@@ -3,8 +3,6 @@
 This module checks only names, and does not access the disk. The error messages are those of etcd.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay import errors

@@ -6,8 +6,6 @@ database and not in log entries. Without this record, a member that joins later 
 database, and silently lack all keys. The file is not preallocated.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay import errors

@@ -8,8 +8,6 @@
 Directories with a common parent are published together. After an error, no new directory is left.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.durable import Disk, DurableFile, durable_directory, make_parents, require_room, translated, write_durable

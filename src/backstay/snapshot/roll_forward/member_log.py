@@ -1,7 +1,5 @@
 """Opens the write-ahead log of a member whose database may be damaged or missing."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, suppress
 from functools import cached_property
 from pathlib import Path

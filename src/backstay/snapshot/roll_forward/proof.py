@@ -8,8 +8,6 @@
 4. Every witness agrees. `roll` checks this during the replay.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass

@@ -11,8 +11,6 @@ newest releases. If an older one decides otherwise, the effect of the entry is u
 Kubernetes makes none of these requests.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from backstay.formats import requests

@@ -4,8 +4,6 @@ A log can be larger than the memory that a damaged host has to spare. Later entr
 so the state has just its numbers, and the place of its value in the log.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator
 

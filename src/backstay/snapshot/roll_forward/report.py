@@ -1,7 +1,5 @@
 """What rolling forward adds to a backup, and where and why it ends."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 from backstay.runtime.quick_dataclass import dataclass

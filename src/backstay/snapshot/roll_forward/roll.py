@@ -5,8 +5,6 @@ a data directory. `archive` are records that the archive has of the time after t
 `ROLL_FORWARD_UNPROVEN`, `FormatError` if the backup is damaged, and `SOURCE_CHANGED`.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Opens a snapshot file together with a member's log as the source of a restore."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

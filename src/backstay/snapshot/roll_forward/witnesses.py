@@ -4,8 +4,6 @@ A record never changes, so one record that differs shows that backup and log do 
 so a record of a damaged database may also differ because it is damaged. Such a record is not evidence.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

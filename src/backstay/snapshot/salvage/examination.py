@@ -9,8 +9,6 @@ events. They must list all keys again. The result may be incomplete, so it is ma
 this.
 """
 
-from __future__ import annotations
-
 from backstay import errors
 from backstay.errors.findings import Severity
 from backstay.formats import schema

@@ -1,7 +1,5 @@
 """Adds data from the log to a salvage: everything if the log has the whole history, otherwise lost and newer records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from backstay.formats import mvcc, schema

@@ -13,8 +13,6 @@ unclear for a write, it is not recovered.
 A transaction has several records, which can lie on several pages. Any one of them makes it an anchor, and the log has the others.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence

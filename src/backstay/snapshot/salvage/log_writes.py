@@ -1,7 +1,5 @@
 """Decodes which keys the entries of a log may write, and under which conditions."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple

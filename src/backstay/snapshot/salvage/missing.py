@@ -8,8 +8,6 @@ The key of a lost record is known if a later record of the key has its create re
 the value is destroyed.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right, insort
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

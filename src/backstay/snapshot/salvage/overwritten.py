@@ -11,8 +11,6 @@ Similar neighbours are examined together, because damage often affects several p
 whole value, or, except for those zeros, only a few bytes at its end.
 """
 
-from __future__ import annotations
-
 from itertools import groupby
 
 from backstay.formats.bbolt import Buffer, layout

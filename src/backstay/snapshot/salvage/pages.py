@@ -9,8 +9,6 @@ exception: it may have records that a compaction has deleted since. Hence, for e
     neither                                                use it, but mark it as doubtful, because it may have been deleted
 """
 
-from __future__ import annotations
-
 import heapq
 from array import array
 from collections.abc import Iterator

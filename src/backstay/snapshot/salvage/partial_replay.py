@@ -8,8 +8,6 @@ although it was acknowledged. So a condition counts as met if its revision is la
 condition also shows which key was written at that revision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 

@@ -9,8 +9,6 @@ refers to a bucket `meta`, whose `consistent_index` shows which copy is the newe
     no copy at all       -> only the records, below the top branch with the newest record
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """What `examine` has saved of a damaged store: its records and other buckets, and what is lost."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain

@@ -1,7 +1,5 @@
 """Writes the snapshot of a salvage under a temporary name, and renames the file only if it passes the verification."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 

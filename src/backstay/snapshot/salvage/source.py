@@ -4,8 +4,6 @@ Other commands refuse a store without a valid meta page or with an inconsistent 
 The files are mapped for reading, and locked, so that no etcd can write to them.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

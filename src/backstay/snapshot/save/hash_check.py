@@ -9,8 +9,6 @@ Two hashes can be compared only at the same revision *and* the same compact revi
 * If a key was deleted at exactly the compact revision, the hash depends on the release of etcd. The file may match either hash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager

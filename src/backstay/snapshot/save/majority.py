@@ -3,8 +3,6 @@
 A member that differs is reported. It must stop neither the backups nor the archive, because then one fault would cause another.
 """
 
-from __future__ import annotations
-
 import logging
 from collections import Counter
 from collections.abc import Callable, Sequence

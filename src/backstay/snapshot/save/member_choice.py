@@ -4,8 +4,6 @@ The command line and jobs use this module. It changes nothing in the cluster, an
 `with` block.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

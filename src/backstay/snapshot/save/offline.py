@@ -4,8 +4,6 @@ k3s, RKE2 and OpenShift can restore only from snapshot files. If their etcd does
 from its data directory.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.durable import Disk, durable_file, translated

@@ -3,8 +3,6 @@
 The stream, the hashes of members, the disk and the clock are parameters, so that a test can make every step fail.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import field, replace

@@ -4,8 +4,6 @@ Stored hashes cost nothing. Only a member that they have not covered for a day m
 nobody compacts, or it was restarted before this host had ever compared it.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple

@@ -4,8 +4,6 @@ Called by `save`. The chunks must add up to the size that the first chunk announ
 the data. Chunks are collected in batches. A thread hashes each batch while the next batch arrives; hashing releases the GIL.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor

@@ -4,8 +4,6 @@ Called before the first request to etcd, and again when the size is known. This 
 the disk after the check, so writing can still fail.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -4,8 +4,6 @@
 the findings, and the members that could not be compared. The members compute their hashes while the file is read.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 from collections.abc import Sequence

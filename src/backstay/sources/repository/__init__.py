@@ -1,7 +1,5 @@
 """A point of a repository as a source: it is read from its runs, at any revision in them, without a restore."""
 
-from __future__ import annotations
-
 from backstay.sources.repository.open import open_point
 from backstay.sources.repository.source import RepositorySource
 

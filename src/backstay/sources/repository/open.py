@@ -1,7 +1,5 @@
 """Opens a point of an open repository as a source."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 

@@ -3,8 +3,6 @@
 Consecutive backups share most of their runs, so each run is read only once. The records of the chosen keys stay in memory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from typing import NamedTuple

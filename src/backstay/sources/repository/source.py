@@ -5,8 +5,6 @@ and its footer has the first key of each frame. So reading a key takes one frame
 frames that can contain keys with this prefix. `Selection.seek` narrows that to many small ranges. No value is written to a disk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Final

@@ -8,8 +8,6 @@ A request that changes at least one key takes exactly one revision. A refused re
 message. `apply_entry` is for replaying a log, and the engine uses `apply_request`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

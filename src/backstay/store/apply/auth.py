@@ -4,8 +4,6 @@ Every change that has an effect increments the auth revision, except for switchi
 has already been checked (`permissions`).
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Changes of the cluster: members, the raft configuration, versions, alarms, and the two v2 requests that affect them."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Granting, revoking and checkpointing leases."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ name and the auth revision in the request's header. These are the rules of the n
 not check nested transactions, so backstay may refuse an entry of an old log although etcd has applied it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@
 3. The operations run in order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Extends the base file of a store: writes all data that the file does not have yet as new pages at the end of the file."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -19,8 +19,6 @@ child starts, and the end of the log is never cut off later. Run a checkpoint on
 the store.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import threading

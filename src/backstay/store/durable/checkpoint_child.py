@@ -10,8 +10,6 @@ parses the keys. The child reads the keys from its standard input, up to a zero 
     bucket key     the records of base and log       bucket meta    consistent_index INDEX, and the term of that entry
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

@@ -7,8 +7,6 @@
 DATA may exist already, and a mount point cannot be replaced by a rename. So only `member` is created in one step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ Only the store's own files are ever replaced or deleted. All such operations go 
 simulate a power cut at every step.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Protocol

@@ -3,8 +3,6 @@
 etcd locks `db` and every open segment. The kernel releases a lock when its file is closed, also if the process is killed.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -8,8 +8,6 @@
 No page in use changes, so the store and other readers can read the file in the meantime.
 """
 
-from __future__ import annotations
-
 import os
 from typing import NamedTuple
 

@@ -10,8 +10,6 @@ for data that it has lost.
     segments           the files of the log, allocated in advance and replaced when they are full
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

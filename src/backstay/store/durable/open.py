@@ -11,8 +11,6 @@ any other damage, a database that is newer than its log, and a member of a large
 complete entries are committed, even if the commit index in the log is lower (etcd-files section 12).
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

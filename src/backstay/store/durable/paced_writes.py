@@ -1,7 +1,5 @@
 """Writes a large file in small steps with a sync after each. One large sync would delay the syncs of the log on the same disk."""
 
-from __future__ import annotations
-
 from backstay.durable import Buffers
 from backstay.store.durable.disk import StoreDisk
 

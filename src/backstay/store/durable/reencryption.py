@@ -12,8 +12,6 @@ that all values follow.
 `seal_at_start` does all steps before the store serves clients. `server/runner/key_rotation.py` does them while it serves clients.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from backstay.formats import requests

@@ -7,8 +7,6 @@ The file may still contain compacted history, with etcd's marker of an unfinishe
 finishes the compaction.
 """
 
-from __future__ import annotations
-
 import mmap
 import os
 from collections import deque

@@ -5,8 +5,6 @@ the gaps end below the compact revision, and a file without its compacted record
 can read the records that are removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 

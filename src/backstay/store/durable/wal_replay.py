@@ -1,7 +1,5 @@
 """Reads the base and the log of a store on disk, for the store's own process and for the process that builds checkpoints."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import mmap

@@ -5,8 +5,6 @@ segment under a temporary name that etcd ignores. When a segment is full, it is 
 gets its final name.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import threading

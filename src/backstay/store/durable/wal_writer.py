@@ -8,8 +8,6 @@ arrive while it syncs, and then writes them as one group, followed by the new ra
 Once a segment has reached its full size, the writer begins the next one with the running checksum, the metadata and the state.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

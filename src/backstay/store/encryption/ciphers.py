@@ -7,8 +7,6 @@ The associated data is the etcd key of the value, so a sealed value cannot be mo
 and a counter of 4 bytes: it never repeats in a process, and two processes have different random bytes.
 """
 
-from __future__ import annotations
-
 import os
 from typing import Protocol
 

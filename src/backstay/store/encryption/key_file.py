@@ -8,8 +8,6 @@
 The name of a key comes from its SHA-256, so the same key always has the same name, for example store-630dcd29.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 from hashlib import sha256

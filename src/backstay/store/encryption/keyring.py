@@ -4,8 +4,6 @@ A value that begins with the label of one of the keys is sealed; every other val
 such a label, because the store would try to decrypt it. A client that tries this is usually an API server with the same key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
 

@@ -9,8 +9,6 @@
 A refused request changes nothing and has no log entry.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable, Iterator
 from dataclasses import replace

@@ -3,8 +3,6 @@
 TAG LENGTH body    a2 06 LENGTH {08 ID}        InternalRaftRequest: one request, and a header with its id
 """
 
-from __future__ import annotations
-
 from backstay.formats import protowire
 from backstay.formats.protowire import varint
 from backstay.runtime import native

@@ -1,7 +1,5 @@
 """The options of an engine, and the result of each request."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 The rules are those of the newest releases. `apply.permissions` checks all other requests when they are applied.
 """
 
-from __future__ import annotations
-
 from backstay.formats import requests
 from backstay.formats.requests import AlarmAction, Message
 from backstay.store import request_errors

@@ -3,8 +3,6 @@
 All branches of a transaction are checked, not only those that will run. The messages, and the order of the checks, are etcd's.
 """
 
-from __future__ import annotations
-
 from backstay.formats import requests
 from backstay.formats.requests import AlarmAction, Message, Operation, SortOrder, SortTarget
 from backstay.store import request_errors

@@ -6,8 +6,6 @@ The claim `revision` is the auth revision when the token was issued. After any c
 PyJWT signs and verifies. Only the configured signing method is accepted, whatever the token's header contains.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -4,8 +4,6 @@ bcrypt is slow on purpose, so the server computes it on other threads than the s
 the library.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

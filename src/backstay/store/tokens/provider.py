@@ -1,7 +1,5 @@
 """The engine's interface to the two kinds of tokens."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from backstay.store.apply.permissions import Login

@@ -3,8 +3,6 @@
 A token expires `ttl_seconds` after its last use. It stays valid when users or roles change.
 """
 
-from __future__ import annotations
-
 import string
 from random import Random
 

@@ -1,7 +1,5 @@
 """The requests and responses of watchers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple

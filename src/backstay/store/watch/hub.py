@@ -12,8 +12,6 @@ A revision is never split into two batches, and never sent twice to a watcher. A
 put cannot be decrypted: a client that copies the events must get neither a wrong value nor a gap.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial

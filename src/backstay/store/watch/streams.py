@@ -1,7 +1,5 @@
 """A client's watch stream, and the progress of each watcher on it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from backstay.store.key_ranges import KeyRange

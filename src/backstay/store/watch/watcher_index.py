@@ -6,8 +6,6 @@ a prefix         the prefix: one lookup for each length that a watched prefix ha
 another range    comparing each such range; they are rare
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """The alert rules and the queries of the board, run by Prometheus' own promtool: silence is an alarm, and health is none."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

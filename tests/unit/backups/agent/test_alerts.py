@@ -1,7 +1,5 @@
 """Somebody is told when backups fail and when they work again: once each, by mail, by a web hook or by a program."""
 
-from __future__ import annotations
-
 import http.server
 import json
 import smtplib

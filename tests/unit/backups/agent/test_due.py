@@ -1,7 +1,5 @@
 """Whether a backup is due, and why."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

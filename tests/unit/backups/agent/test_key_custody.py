@@ -1,7 +1,5 @@
 """When a private key file on the host causes a warning, for every combination of facts."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Metrics in Prometheus' format, in a file that is replaced whole, and pushed; what is not known has no sample."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """What the maintainer writes beside the agent's metrics: node_exporter reads both files, and drops a series that two have."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.backups.agent.metrics import LAST_RUN, MAINTAINED, SOURCE_UP, Sample, exposition

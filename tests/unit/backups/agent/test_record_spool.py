@@ -1,7 +1,5 @@
 """The entries that wait on a host until a repository answers."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What a report makes of a record."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """A finding names its alert where it is declared."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

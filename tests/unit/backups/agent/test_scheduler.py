@@ -1,7 +1,5 @@
 """Runs as agent: one bad place costs only itself, what is remembered survives damage, and clocks that were ahead are forgotten."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import threading

@@ -1,7 +1,5 @@
 """How a cluster stands: every departure from the promise is named, and the worst is the exit status."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

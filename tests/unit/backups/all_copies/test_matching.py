@@ -1,7 +1,5 @@
 """Which copies are one backup, and which backups a word names."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

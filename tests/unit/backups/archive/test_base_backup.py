@@ -1,7 +1,5 @@
 """When the archive goes on from a newer backup, it leaves out no change, also after an error."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The backup that the archive makes if nobody else does: the follower goes on beside it."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext

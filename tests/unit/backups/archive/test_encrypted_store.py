@@ -1,7 +1,5 @@
 """The archive of a store that encrypts its values: it has them as they are stored, and so it needs no key."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

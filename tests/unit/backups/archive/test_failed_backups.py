@@ -1,7 +1,5 @@
 """A follower that needs a backup, and cannot make one."""
 
-from __future__ import annotations
-
 from unittest import mock
 
 import pytest

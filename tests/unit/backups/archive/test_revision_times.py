@@ -1,7 +1,5 @@
 """A note names a revision that etcd had in that second, however long the read takes and however the clock jumps."""
 
-from __future__ import annotations
-
 import threading
 from datetime import UTC, datetime
 

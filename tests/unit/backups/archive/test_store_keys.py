@@ -1,7 +1,5 @@
 """The archive needs a new backup as soon as a value has a key that the last backup does not name."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The repository gets every batch of the spool in order and with the present keys, and gets it again if the storage loses it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The follower refuses a disturbed watch: a relay that drops, doubles or swaps events never gets a record into the archive."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A backup contains what a restore needs on every kind of host, and a missing file is reported."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

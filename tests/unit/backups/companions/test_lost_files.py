@@ -1,7 +1,5 @@
 """Which files a backup misses of its predecessor, and for how long."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

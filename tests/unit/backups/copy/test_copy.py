@@ -1,7 +1,5 @@
 """A repository copied: whole or a beginning of it, whatever ends the copy; verified; and never over something else."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

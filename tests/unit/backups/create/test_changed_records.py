@@ -1,7 +1,5 @@
 """The costly part of a backup: the same result beside the proof as after it, and here where that fails."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

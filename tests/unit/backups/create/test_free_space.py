@@ -1,7 +1,5 @@
 """A base that cannot have room is refused before it is sorted and packed: the error says how much it needs, and where."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

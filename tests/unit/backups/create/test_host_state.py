@@ -1,7 +1,5 @@
 """What a host remembers: the day's key and no older one, the last point, what it has seen; and nothing of any value."""
 
-from __future__ import annotations
-
 import errno
 from datetime import timedelta
 from pathlib import Path

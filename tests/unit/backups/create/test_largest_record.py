@@ -1,7 +1,5 @@
 """A record that no repository takes is refused early, and the others are taken."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

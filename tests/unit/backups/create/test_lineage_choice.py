@@ -1,7 +1,5 @@
 """The lineage of a backup whose data continues the last one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path

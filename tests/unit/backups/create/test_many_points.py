@@ -1,7 +1,5 @@
 """What is done with all points of a repository grows as they do, not with their square: steps are counted, not seconds."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """A deployment with a bit of everything."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import PurePosixPath

@@ -1,7 +1,5 @@
 """How often it is looked: as seldom as the promise allows."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

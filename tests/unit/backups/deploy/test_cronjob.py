@@ -1,7 +1,5 @@
 """What must stay true of the CronJob, whatever is deployed."""
 
-from __future__ import annotations
-
 import re
 from pathlib import PurePosixPath
 from typing import Any

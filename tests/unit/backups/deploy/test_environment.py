@@ -1,7 +1,5 @@
 """The variables that the units of systemd get from the shell."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path, PurePosixPath
 

@@ -1,7 +1,5 @@
 """The units: what systemd itself says of them, and what must stay true."""
 
-from __future__ import annotations
-
 import configparser
 import shutil
 import subprocess

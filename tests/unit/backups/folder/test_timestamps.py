@@ -1,7 +1,5 @@
 """The time of a backup out of its file's name, in the spellings that scripts use."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone
 from pathlib import PurePath
 

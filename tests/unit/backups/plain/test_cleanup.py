@@ -1,7 +1,5 @@
 """What counts as a good plain backup at a place, and what a cleanup touches."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Sealing: what comes out is what zstd and age open again, and what was recorded of it is true."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import random

@@ -1,7 +1,5 @@
 """The names of plain backups: which are ours, and what they say."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest

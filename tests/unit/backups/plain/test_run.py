@@ -1,7 +1,5 @@
 """One run of rotate, from an honest member to several places."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Snapshots are found by what they are, whatever their names and folders."""
 
-from __future__ import annotations
-
 import gzip
 from pathlib import Path
 

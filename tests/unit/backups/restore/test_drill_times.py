@@ -1,7 +1,5 @@
 """The forecast of a recovery comes from a drill of a similar size."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A drill counts only for the same bytes and the same release of a real etcd."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

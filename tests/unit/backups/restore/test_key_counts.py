@@ -1,7 +1,5 @@
 """Keys are counted by the resource that an administrator would name."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.backups.restore.server_check import OTHER, resource_of

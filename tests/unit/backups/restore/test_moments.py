@@ -1,7 +1,5 @@
 """A restored moment has the content of its source, and no history that the source had compacted."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A point that is read is pinned, the pin renewed while work goes on, and gone afterwards; who may only read reads on."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.backups.restore.pin import kept_from_deletion

@@ -1,7 +1,5 @@
 """What each adversary of docs/adversaries.md can read, change and delete, where no other test says so already."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

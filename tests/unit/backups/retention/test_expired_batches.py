@@ -1,7 +1,5 @@
 """Maintenance and copies keep the batches of the archive: they stay as long as nothing else has their records."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Commits forged with a host's key: the maintainer deletes nothing because of them, and points come back with a revocation."""
 
-from __future__ import annotations
-
 import copy
 from datetime import timedelta
 

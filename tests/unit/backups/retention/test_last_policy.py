@@ -1,7 +1,5 @@
 """The retention policy in a host's state directory."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 from zoneinfo import ZoneInfo

@@ -1,7 +1,5 @@
 """What an applied plan leaves is the keep-set of a reference that was written from the rules alone, whatever the calendar does."""
 
-from __future__ import annotations
-
 from calendar import monthrange
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta, tzinfo

@@ -1,7 +1,5 @@
 """Locks by class: nothing that is locked is deleted, a sweep counts it and goes on, and what must stay longer is locked longer."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A failed verification is reported until the backup passes the same check, also after old results were deleted."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A plan of retention: what it frees no kept point needs, its hash says what would go, and nothing changes by it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from datetime import datetime, timedelta

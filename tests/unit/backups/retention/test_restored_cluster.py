@@ -1,7 +1,5 @@
 """After a restore of the cluster that a person has accepted, the backups from before it expire by the policy, like all others."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

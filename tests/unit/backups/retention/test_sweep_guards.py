@@ -1,7 +1,5 @@
 """A sweep deletes only behind its own commit, and only while it holds the lease."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

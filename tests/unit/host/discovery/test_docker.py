@@ -1,7 +1,5 @@
 """An etcd that docker runs by itself is found in docker's own files, also while docker is down."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Hosts as distributions, packages and people leave them: what decides how etcd runs is read wherever it lies."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

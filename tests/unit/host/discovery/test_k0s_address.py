@@ -1,7 +1,5 @@
 """Without `peerAddress`, k0s takes the address of its first interface, which need not have the default route."""
 
-from __future__ import annotations
-
 import sys
 from ipaddress import IPv4Address
 from pathlib import Path

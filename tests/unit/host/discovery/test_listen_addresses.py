@@ -1,7 +1,5 @@
 """Servers of this host are found where they listen."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

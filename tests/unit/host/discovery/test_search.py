@@ -1,7 +1,5 @@
 """Discovery over scratch roots: each way of running etcd is found, understood, and chosen by rule."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

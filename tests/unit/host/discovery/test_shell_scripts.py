@@ -1,7 +1,5 @@
 """An etcd behind a shell script: a wrapper of a unit, or an init script."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Files of systemd are read as systemd reads them: what it ignores does not count, and what it continues goes on."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.host.discovery.systemd_syntax import settings, variables, words

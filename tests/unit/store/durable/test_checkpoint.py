@@ -1,7 +1,5 @@
 """A checkpoint moves the log into the base: same keys, shorter log, history gone where it was compacted."""
 
-from __future__ import annotations
-
 import errno
 import random
 import subprocess

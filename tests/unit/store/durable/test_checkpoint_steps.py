@@ -1,7 +1,5 @@
 """The steps of a checkpoint: in an order that no power failure can spoil, alone, and without anything left over."""
 
-from __future__ import annotations
-
 import fcntl
 import stat
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The journal acknowledges in order, after the sync and never after a failure."""
 
-from __future__ import annotations
-
 import errno
 import os
 import threading

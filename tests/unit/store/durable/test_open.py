@@ -1,7 +1,5 @@
 """A store opens what it, an older run of it, or a real etcd has left; and refuses what is damaged, naming file and offset."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A log is applied the short way where that is the same: every entry ends in the state that the general way gives."""
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

@@ -1,7 +1,5 @@
 """Engines whose values are sealed, in memory and in their log."""
 
-from __future__ import annotations
-
 import random
 
 from backstay.store.encryption import Sealing

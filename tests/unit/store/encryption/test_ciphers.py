@@ -1,7 +1,5 @@
 """The ciphers of the extension and of Python write the same format."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.runtime import native

@@ -1,7 +1,5 @@
 """Stored data opens with every later release: an encrypted directory, and the value that docs/formats/sealing.md shows."""
 
-from __future__ import annotations
-
 import re
 import tarfile
 from pathlib import Path

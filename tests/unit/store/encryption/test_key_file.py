@@ -1,7 +1,5 @@
 """Key files: what they may contain, and errors that name the line and never the key."""
 
-from __future__ import annotations
-
 import base64
 
 import pytest

@@ -1,7 +1,5 @@
 """Encryption is turned on, its key changed, and turned off, and the files always follow the key file."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager

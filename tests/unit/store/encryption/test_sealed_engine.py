@@ -1,7 +1,5 @@
 """An encrypted store answers every request like a plain one, and its memory and its log have only sealed values."""
 
-from __future__ import annotations
-
 import random
 from itertools import product
 

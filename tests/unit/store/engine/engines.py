@@ -1,7 +1,5 @@
 """Engines over an empty store, with a clock that tests move."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta

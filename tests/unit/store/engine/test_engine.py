@@ -1,7 +1,5 @@
 """The engine: entries that say what was applied, quota and alarms, leases that end, tokens, and memory that is given back."""
 
-from __future__ import annotations
-
 import random
 
 from backstay.formats import requests

@@ -1,7 +1,5 @@
 """Tokens: simple ones slide, signed ones carry their revision and accept only their own method."""
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which requests have a shape that no state could make valid, in etcd's words."""
 
-from __future__ import annotations
-
 import pytest
 
 from backstay.formats.requests import Compare, DeleteRange, Message, Operation, Put, Range, Txn

@@ -1,7 +1,5 @@
 """The index finds the same watchers for a key as comparing the key with every watcher, and each once."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

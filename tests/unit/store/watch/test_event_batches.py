@@ -1,7 +1,5 @@
 """Batches that are joined into one message: every watcher gets every event once, in order."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

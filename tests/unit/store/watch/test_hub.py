@@ -1,7 +1,5 @@
 """Watching: what each watcher is given, in which batches, and how it ends."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

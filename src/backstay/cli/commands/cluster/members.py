@@ -1,7 +1,5 @@
 """`backstay cluster status`, `kill`, `empty` and `down`: show, break and stop the members of a cluster on this machine."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """`backstay cluster up`: start a real etcd cluster on this machine: new, from a backup, or from the directory of a store."""
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Mapping

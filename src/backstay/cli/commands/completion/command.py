@@ -1,7 +1,5 @@
 """`backstay completion`: print the completion script for a shell."""
 
-from __future__ import annotations
-
 import re
 
 import click

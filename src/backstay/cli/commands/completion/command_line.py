@@ -3,8 +3,6 @@
 Its words come from the shell's variable and not from click, which does not parse a line whose last option has no value yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING

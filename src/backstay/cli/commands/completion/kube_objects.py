@@ -1,7 +1,5 @@
 """Completes kinds, namespaces and names of Kubernetes objects from the source in the line, as kubectl does from its cluster."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator
 from contextlib import contextmanager

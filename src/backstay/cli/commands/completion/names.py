@@ -4,8 +4,6 @@ Completion must be fast and silent: after an error, or after two seconds, it off
 error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`backstay config add`: create a further repository for the existing keys, and add it to backstay.toml."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`backstay config check`: find the mistakes in backstay.toml."""
 
-from __future__ import annotations
-
 import stat
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`backstay config explain`: show what backstay.toml promises to each cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 

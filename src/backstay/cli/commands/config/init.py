@@ -1,7 +1,5 @@
 """`backstay config init`: write a first backstay.toml for the etcd of this host, and create its repositories."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Collection, Mapping, Sequence

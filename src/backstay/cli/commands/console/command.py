@@ -1,7 +1,5 @@
 """`backstay console`: a cluster's past in the browser."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

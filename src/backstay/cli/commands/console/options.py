@@ -3,8 +3,6 @@
 Secrets appear neither on a page nor in the arguments of a process: commands get them in their environment.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

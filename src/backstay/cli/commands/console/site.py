@@ -1,7 +1,5 @@
 """Makes the `Site` of the console from the options of a command: `console` serves it, `status --html` writes its first page."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import replace

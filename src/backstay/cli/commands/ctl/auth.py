@@ -1,7 +1,5 @@
 """etcd's Auth service: `backstay ctl auth`, `ctl user` and `ctl role`."""
 
-from __future__ import annotations
-
 import sys
 
 import click

@@ -3,8 +3,6 @@
 Both write keys below a prefix that has no keys yet, and delete them afterwards. The limits are those of etcdctl.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import NamedTuple
 

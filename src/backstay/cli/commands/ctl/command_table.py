@@ -4,8 +4,6 @@ The names are those of etcdctl. As with `cli/command_table.py`, a module is impo
 completion do not load gRPC.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

@@ -9,8 +9,6 @@
 keep etcd's answers as protobuf messages, because the formats `json` and `protobuf` print these messages.
 """
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Callable, Iterator

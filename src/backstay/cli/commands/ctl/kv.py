@@ -4,8 +4,6 @@
 functions too.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable

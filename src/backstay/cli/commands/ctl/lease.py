@@ -3,8 +3,6 @@
 Ids are written in hex.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """etcd's Maintenance service: `backstay ctl endpoint`, `ctl alarm`, `ctl downgrade`, `ctl defrag`; and `ctl version`."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

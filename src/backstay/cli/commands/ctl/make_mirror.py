@@ -1,7 +1,5 @@
 """`ctl make-mirror`: copy the keys of this etcd, and every later change, to another etcd, until interrupted."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

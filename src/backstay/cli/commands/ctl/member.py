@@ -1,7 +1,5 @@
 """`ctl member`: list, add, remove, update and promote members; and `ctl move-leader`. Ids are written in hex."""
 
-from __future__ import annotations
-
 from urllib.parse import urlsplit
 
 from backstay import errors

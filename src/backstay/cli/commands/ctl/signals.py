@@ -1,7 +1,5 @@
 """Signals while `ctl` waits: SIGTERM releases a lock like Ctrl-C does, and Ctrl-C always ends a watch."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

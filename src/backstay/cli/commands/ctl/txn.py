@@ -8,8 +8,6 @@
 Lease ids are in hex, as everywhere on the command line. etcdctl 3.7 panics on a comparison of leases, and on an unknown sign.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 The key and the range end may come from ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END instead; the program follows `--`.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

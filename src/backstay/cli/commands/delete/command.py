@@ -1,7 +1,5 @@
 """`backstay delete`: delete single backups in every copy, after a day of grace."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """The plan, the result and the refusal of `backstay delete`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """`backstay deploy cronjob`: print or write the Kubernetes manifests that start `backstay run`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

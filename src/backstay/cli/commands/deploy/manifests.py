@@ -1,7 +1,5 @@
 """The output of `backstay deploy cronjob` for people: Kubernetes objects as YAML, and the steps before `kubectl apply`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from backstay.backups.deploy.deployment import Deployment

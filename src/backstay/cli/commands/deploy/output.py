@@ -1,7 +1,5 @@
 """Prints the documents of `backstay deploy`, or writes them into a directory."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`backstay deploy rules` and `deploy dashboard`: print the files for Prometheus and Grafana that come with this release."""
 
-from __future__ import annotations
-
 import json
 from importlib.resources import files
 

@@ -1,7 +1,5 @@
 """The options of `deploy cronjob` for an etcd behind a Service."""
 
-from __future__ import annotations
-
 from backstay import errors
 from backstay.backups.deploy.deployment import Deployment
 from backstay.backups.deploy.pod import FILES, SecretKey, ServiceOptions

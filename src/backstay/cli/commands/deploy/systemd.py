@@ -1,7 +1,5 @@
 """`backstay deploy systemd`: print or write the units that start `backstay run`."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from pathlib import Path, PurePosixPath

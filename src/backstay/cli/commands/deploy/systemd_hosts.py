@@ -1,7 +1,5 @@
 """`backstay deploy systemd --hosts`: starts the backups on all hosts of a cluster."""
 
-from __future__ import annotations
-
 import os
 import textwrap
 from collections.abc import Mapping, Sequence

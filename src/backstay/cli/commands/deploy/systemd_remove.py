@@ -1,7 +1,5 @@
 """`backstay deploy systemd --remove`: ends the scheduled backups of this host, and lists what stays."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay import errors

@@ -1,7 +1,5 @@
 """`backstay deploy systemd --start`: installs the units on this host, starts them, and prints the first backup."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Mapping, Sequence

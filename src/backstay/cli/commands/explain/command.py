@@ -4,8 +4,6 @@ It imports every module that declares findings (`cli/commands/explain/finding_mo
 catalogue when its module is imported. No other code may depend on that side effect.
 """
 
-from __future__ import annotations
-
 import difflib
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ in a log: the messages of clients, of tools and of Kubernetes. People paste whol
 quotes and escapes are ignored, and a part of a message is enough. The first match counts, so causes come before timeouts.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.doctor import signatures

@@ -3,8 +3,6 @@
 A test compares this table with the source tree, so the build fails if a module declares findings but is not in this table.
 """
 
-from __future__ import annotations
-
 import importlib
 
 FINDING_MODULES: tuple[str, ...] = (

@@ -4,8 +4,6 @@ The command reports unencrypted values. With --encryption-config, it also report
 `--remedy FILE` writes a configuration with a new key, and prints the steps to use it.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Describes a call of `kube lost` or `kube restore` to the package `undelete`, which does not use the terminal."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

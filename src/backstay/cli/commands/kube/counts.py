@@ -1,7 +1,5 @@
 """`backstay kube counts`: the number of objects by kind and by category."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 

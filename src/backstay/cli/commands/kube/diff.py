@@ -1,7 +1,5 @@
 """`backstay kube diff`: compare two states of a cluster."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Iterator

@@ -6,8 +6,6 @@
 `problem`, `notes`, `lease` and `text` appear only if they have a value. Scripts rely on the names of the fields.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import sys

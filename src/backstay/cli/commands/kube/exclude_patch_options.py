@@ -1,7 +1,5 @@
 """The options --exclude and --patch of `kube restore` and `kube export`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING

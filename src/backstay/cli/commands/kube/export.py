@@ -4,8 +4,6 @@ backup.db -> 10-namespaces/... 20-definitions/... 85-controllers/01-deployments.
           -> one stream of documents (-o -)
 """
 
-from __future__ import annotations
-
 import functools
 import os
 from collections import deque

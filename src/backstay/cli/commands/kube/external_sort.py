@@ -4,8 +4,6 @@ No row of a table can be printed before all rows are known: the last row that is
 sorting. Until then, the texts of the rows are kept, but not the objects. A short list stays in memory.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The changed fields of an object in the plans of `kube restore` and `kube export`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from backstay.cli.output.object_changes import value_text

@@ -5,8 +5,6 @@ _Reading     reads them, and applies the selectors           (`choice`)
 output       prints them while they are read                 (`output`)
 """
 
-from __future__ import annotations
-
 import itertools
 import sys
 from collections.abc import Iterable, Iterator

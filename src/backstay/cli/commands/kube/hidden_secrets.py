@@ -1,7 +1,5 @@
 """Tells the user of a kube command why a Secret has no values. The note goes to stderr, so that the output stays the same."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from backstay.cli.output.reporter import Reporting

@@ -1,7 +1,5 @@
 """`backstay kube history`: every stored revision of one object."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple

@@ -1,7 +1,5 @@
 """`backstay kube lost`: list what was deleted or changed between two states of a cluster."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import AbstractContextManager

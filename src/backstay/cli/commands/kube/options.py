@@ -9,8 +9,6 @@ SOURCE is a snapshot file, a data directory, `live`, or a repository (also `REPO
 for other sources, the revision.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.cli.grammar import Option

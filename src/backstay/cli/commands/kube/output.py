@@ -4,8 +4,6 @@
 for part in output.text(groups, objects, question): ...
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager

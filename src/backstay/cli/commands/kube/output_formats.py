@@ -4,8 +4,6 @@
 -o custom-columns=NAME:.metadata.name
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -4,8 +4,6 @@ watched(objects, ...)      shows how much was read
 awaited(changes, ...)      shows progress only while the next item takes long
 """
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """`backstay kube restore`: put deleted or changed objects of a backup back into the running cluster, through its API server."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The one question of `kube restore` on a terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 

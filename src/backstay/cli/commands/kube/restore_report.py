@@ -1,7 +1,5 @@
 """The plan and the result of `kube restore`, as text for people and as data."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime

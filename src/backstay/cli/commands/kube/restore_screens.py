@@ -1,7 +1,5 @@
 """Prints the warnings, the plan, the question and the result of `kube restore`. `restore_report` has their texts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Self
 

@@ -3,8 +3,6 @@
 A match in the value of a Secret is listed without that value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from itertools import islice

@@ -3,8 +3,6 @@
 @choice_options                       -> choice: Choice
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from backstay import errors

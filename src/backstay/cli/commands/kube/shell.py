@@ -1,7 +1,5 @@
 """`backstay kube shell`: kubectl, helm and other clients of Kubernetes on any source."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING

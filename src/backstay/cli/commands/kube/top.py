@@ -1,7 +1,5 @@
 """`backstay kube top`: what fills etcd, by kind, namespace and object."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

@@ -1,7 +1,5 @@
 """`backstay kube trace`: the history of an object, and of the objects that it causes."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from typing import TYPE_CHECKING
 

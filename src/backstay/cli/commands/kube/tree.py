@@ -1,7 +1,5 @@
 """`backstay kube tree`: the hierarchy of keys, with counts and bytes."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 import click

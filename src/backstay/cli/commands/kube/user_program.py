@@ -5,8 +5,6 @@ might then change that cluster. So our variables are set again after the startup
 A tool such as direnv may still change KUBECONFIG later. So each prompt checks it, and names the backup only if it is ours.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

@@ -1,7 +1,5 @@
 """The commands of `backstay lab` that do not open a shell; `start.py` has the commands that open one."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Texts that several commands of the labs share: clocks, stories, judgements."""
 
-from __future__ import annotations
-
 import textwrap
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """`backstay lab start`, `resume` and `reset`: create the broken state of a lab, and open a shell in it."""
 
-from __future__ import annotations
-
 import random
 import signal
 import subprocess

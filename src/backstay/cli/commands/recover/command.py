@@ -3,8 +3,6 @@
 `request` parses the options. `prompts` shows the plan, asks, and shows the report. `backstay.recover` does the work.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path

@@ -4,8 +4,6 @@ backstay only prepares the file or the setting, and prints the commands. The exi
 The only controller of a k0s is recovered like any other host instead, if a person is there or --apply is given.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The plans and reports of `backstay recover --hosts` for people. They have the same rows as those of one host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from backstay.cli.commands.recover import reports

@@ -1,7 +1,5 @@
 """`backstay recover --hosts`: one plan, one question and one report for all hosts. `backstay.remote.recovery` does the work."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

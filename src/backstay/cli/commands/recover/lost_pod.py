@@ -1,7 +1,5 @@
 """`backstay recover --statefulset` for a member whose data has ended with its pod."""
 
-from __future__ import annotations
-
 from backstay.cli.commands.recover.prompts import show_plan, show_report
 from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal

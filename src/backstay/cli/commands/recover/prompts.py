@@ -1,7 +1,5 @@
 """The dialogue of `backstay recover`: the plan, the question, and the report."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, replace

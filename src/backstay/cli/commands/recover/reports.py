@@ -5,8 +5,6 @@ kind of recovery. `in_full` is for -v: it adds steps, ids, routine notices and t
 keeps in view.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 

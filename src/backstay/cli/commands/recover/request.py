@@ -1,7 +1,5 @@
 """The options of `backstay recover` as a request with exactly one mode."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The plan and the question of `backstay recover --rollback`, for one host and for several."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """`backstay restore`: restore a backup as a snapshot file or as a data directory, and verify the result."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from dataclasses import asdict

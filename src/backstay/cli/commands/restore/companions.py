@@ -1,7 +1,5 @@
 """`backstay restore --companions DIR`: restore the files that were stored with a backup, below a new directory."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

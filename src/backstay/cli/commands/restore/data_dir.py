@@ -4,8 +4,6 @@
 directory.directory_options("DIR/")  the argument for `plan_restore`; None for a file
 """
 
-from __future__ import annotations
-
 import functools
 from pathlib import Path
 

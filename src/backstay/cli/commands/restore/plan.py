@@ -1,7 +1,5 @@
 """`backstay restore --plan`: the bytes to read and write, the time, the Kubernetes objects, and what no backup of etcd has."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """`backstay retention apply`: mark the backups that the policy does not keep."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 

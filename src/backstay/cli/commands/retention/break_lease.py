@@ -1,7 +1,5 @@
 """`backstay retention break-lease`: take the maintenance lock from a host that hangs."""
 
-from __future__ import annotations
-
 import click
 
 from backstay.cli.options.repository import RepositoryCall, repository_command

@@ -1,7 +1,5 @@
 """`backstay retention merge`: merge the data files that only later backups need."""
 
-from __future__ import annotations
-
 import os
 
 from backstay.backups.retention.merge import MergeResult, merge, plan_merge

@@ -1,7 +1,5 @@
 """`backstay retention plan`: show which backups a policy keeps and deletes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 import click

@@ -6,8 +6,6 @@ retention.plan(repository, access, reporting, now)    the plan, and where its po
 If backstay.toml has REPO, by its name or its location, the policy comes from the tier of its cluster, unless --keep is given.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """`backstay retention retire`: record that a repository expects no more backups of a cluster."""
 
-from __future__ import annotations
-
 import click
 
 from backstay import errors

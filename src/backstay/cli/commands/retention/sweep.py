@@ -1,7 +1,5 @@
 """`backstay retention sweep`: prune a repository. It deletes the data that no remaining backup needs."""
 
-from __future__ import annotations
-
 import click
 
 from backstay.backups.retention.confirmed_marks import confirmed_marks

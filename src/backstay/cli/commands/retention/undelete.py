@@ -1,7 +1,5 @@
 """`backstay retention undelete`: keep backups that were marked for deletion."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """`backstay run`: back up one cluster whenever a backup is due, or check once with --once."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path

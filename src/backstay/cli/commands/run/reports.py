@@ -1,7 +1,5 @@
 """The output of `backstay run` for a plan, an agent and a maintainer: as plain data with stable keys, and for people."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING

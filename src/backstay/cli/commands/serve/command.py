@@ -4,8 +4,6 @@ The settings are checked before anything is opened. If a port is in use, a certi
 command ends without changes. While the command serves, it writes a log in etcd's format to stderr.
 """
 
-from __future__ import annotations
-
 import gc
 import logging
 import sys

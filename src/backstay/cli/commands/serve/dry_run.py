@@ -1,7 +1,5 @@
 """What `backstay serve` prints instead of serving: the plan of --dry-run, and the unit of --print-systemd-unit."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The options of `backstay serve` for encryption at rest: the file with the keys, and the keys that are lost."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import resource

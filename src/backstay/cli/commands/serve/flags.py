@@ -4,8 +4,6 @@ Like in Go, flags can have one dash or two, and a switch takes its value only af
 of etcd, and `resolve` then ignores or refuses the flags that backstay does not support. The help lists only supported flags.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 Messages go to the server's log. The repository is closed before the server starts.
 """
 
-from __future__ import annotations
-
 import logging
 import os
 from dataclasses import dataclass

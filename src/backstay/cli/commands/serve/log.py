@@ -4,8 +4,6 @@ json       {"level":"info","ts":"2026-11-25T00:05:55.401219Z","caller":"cli/comm
 console    2026-11-25T00:05:55.401219Z <tab> info <tab> cli/commands/serve/process.py:63 <tab> ... <tab> {"name": "a"}
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

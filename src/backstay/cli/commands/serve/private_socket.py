@@ -1,7 +1,5 @@
 """The default address of `serve --from`: a unix socket that only its owner can open, because a backup contains every Secret."""
 
-from __future__ import annotations
-
 import os
 
 from backstay import errors

@@ -6,8 +6,6 @@ SIGHUP             the certificates, and the keys of an encrypted store, are rea
                    server continues with the old certificates and keys
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -3,8 +3,6 @@
 This module reads the arguments, and shows the plan or the report. `resolve.snapshot_restore` does the work.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """`backstay snapshot rotate`: save a backup as an ordinary file to one or more places, and delete old backups in these places."""
 
-from __future__ import annotations
-
 import re
 from contextlib import ExitStack
 from dataclasses import replace

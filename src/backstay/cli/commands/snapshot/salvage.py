@@ -1,7 +1,5 @@
 """`backstay snapshot salvage`: rescue the readable keys of a damaged store, and report the missing keys."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

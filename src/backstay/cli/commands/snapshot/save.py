@@ -3,8 +3,6 @@
 The command prints the same lines as etcdctl, and then the report of the verification. With `-o json` it prints only the report.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict, replace
 from pathlib import Path

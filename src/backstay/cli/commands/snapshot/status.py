@@ -1,7 +1,5 @@
 """`backstay snapshot status`: the numbers of a snapshot, printed as etcd's tools print them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

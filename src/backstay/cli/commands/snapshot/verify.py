@@ -1,7 +1,5 @@
 """`backstay snapshot verify`: verify a snapshot up to a level, and report all checks and findings."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

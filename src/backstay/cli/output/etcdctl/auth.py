@@ -1,7 +1,5 @@
 """The output of etcdctl for users, roles and authentication."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from google.protobuf.message import Message

@@ -1,7 +1,5 @@
 """The output of etcdctl for members, alarms, leadership and downgrades."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The output of etcdctl for endpoint health, status and hashkv."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -3,8 +3,6 @@
 Pure. `text_of` converts bytes that are not UTF-8 to surrogates, and `bytes_of` converts them back.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from typing import TYPE_CHECKING, Any

@@ -6,8 +6,6 @@ The JSON of `watch` and of leases follows the structs of the Go client, so it di
 With `--write-out protobuf`, backstay writes the whole message. For leases, etcdctl writes only the header.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator
 from typing import Any

@@ -3,8 +3,6 @@
 If the function of a format is None, etcdctl does not support this format for the answer: it prints an error, with exit status 4.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from google.protobuf.message import Message

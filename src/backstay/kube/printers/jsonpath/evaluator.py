@@ -1,7 +1,5 @@
 """Applies a JSONPath template to an object: the values that it finds, and the text that it prints."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Iterator
 from typing import Any

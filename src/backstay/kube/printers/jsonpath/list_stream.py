@@ -6,8 +6,6 @@ that uses the list as a whole, such as `{.items[0]}` or `{.items}`, needs all ob
 parts.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple

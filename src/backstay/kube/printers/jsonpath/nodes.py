@@ -1,7 +1,5 @@
 """The parts of a JSONPath template, as the parser creates them and the evaluation uses them."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 

@@ -1,7 +1,5 @@
 """Parses a JSONPath template. Invalid text raises `FormatError` with the position."""
 
-from __future__ import annotations
-
 import re
 
 from backstay.errors import FormatError

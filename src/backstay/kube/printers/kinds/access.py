@@ -1,7 +1,5 @@
 """The tables of access rights (RBAC), certificates, and admission control."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from backstay.kube.printers.ages import duration_text

@@ -1,7 +1,5 @@
 """The tables of the cluster itself: nodes, namespaces, events, configuration, leases, quotas, limits."""
 
-from __future__ import annotations
-
 from backstay.kube.printers.ages import UNKNOWN, age
 from backstay.kube.printers.columns import (
     AGE,

@@ -1,7 +1,5 @@
 """The columns of custom resources, from `additionalPrinterColumns` in their definition."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from backstay.errors import FormatError

@@ -1,7 +1,5 @@
 """The tables of devices (dynamic resource allocation), of autoscaling, and of evictions."""
 
-from __future__ import annotations
-
 from backstay.kube.printers.ages import UNKNOWN, age, moment_of, until
 from backstay.kube.printers.columns import (
     AGE,

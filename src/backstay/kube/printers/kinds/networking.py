@@ -1,7 +1,5 @@
 """The tables of network objects: Services, Endpoints, Ingresses, policies, addresses."""
 
-from __future__ import annotations
-
 from backstay.kube.printers.columns import (
     AGE,
     NAME,

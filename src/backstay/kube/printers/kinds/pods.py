@@ -5,8 +5,6 @@ Pod, the word shows the state of this container. Otherwise, the word shows the s
 ended. If there is no such container, the word is usually the phase of the Pod.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from backstay.kube.printers.ages import age

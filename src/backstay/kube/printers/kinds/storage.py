@@ -1,7 +1,5 @@
 """The tables of storage: volumes, claims, classes, drivers, and the attachments between them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from backstay.kube.printers.columns import (

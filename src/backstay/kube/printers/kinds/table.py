@@ -1,7 +1,5 @@
 """Chooses the columns of a resource, by its group and plural, and by the release of the API server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from backstay.kube.printers.columns import CREATED_AT, NAME, Column, number, text

@@ -1,7 +1,5 @@
 """The tables of objects that run pods: Deployments, ReplicaSets, StatefulSets, DaemonSets, Jobs, and scheduling groups."""
 
-from __future__ import annotations
-
 from backstay.kube.printers.ages import age, duration_text, moment_of
 from backstay.kube.printers.columns import (
     AGE,

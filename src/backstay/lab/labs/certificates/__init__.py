@@ -1,7 +1,5 @@
 """Lab 4, `certificates`: one year and three days after `kubeadm init`."""
 
-from __future__ import annotations
-
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.certificates import judge, state
 

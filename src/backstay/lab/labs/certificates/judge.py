@@ -3,8 +3,6 @@
 Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from backstay.cluster.certificates.generate import is_issued_by, is_key_of

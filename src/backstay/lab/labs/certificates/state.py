@@ -1,7 +1,5 @@
 """etcd's server certificate and the API server's client certificate expired three days ago; everything else is right."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from backstay.cluster.certificates.layout import API_SERVER, AUTHORITY, SERVER

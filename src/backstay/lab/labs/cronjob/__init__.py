@@ -1,7 +1,5 @@
 """Lab 6, `cronjob`: success, every six hours."""
 
-from __future__ import annotations
-
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.cronjob import judge, state
 

@@ -4,8 +4,6 @@ There is no real container. If a volume in cronjob.yaml covers a path, the path 
 other path is replaced by a path in an empty directory, because a real container would not have the host's files either.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

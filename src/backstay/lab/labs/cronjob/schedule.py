@@ -4,8 +4,6 @@ The first run starts five minutes after the lab began, and another run starts ev
 once. This process also records the time when no good backup was left.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Creates a cluster whose backup job saved nothing for five weeks, but reported success. The next run removes the old backups."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

@@ -1,7 +1,5 @@
 """Lab 2, `exam`: save, restore, point the manifest at it."""
 
-from __future__ import annotations
-
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.exam import judge, state
 

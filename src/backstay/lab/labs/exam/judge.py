@@ -3,8 +3,6 @@
 Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from backstay.lab.cluster.restore_check import why_not_on, why_not_state_of

@@ -1,7 +1,5 @@
 """Creates a working cluster without the namespace `production`, and yesterday's backup, which contains that namespace."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import time

@@ -1,7 +1,5 @@
 """Lab 7, `friday`: 18:30, the disk under etcd is full, and the database is damaged."""
 
-from __future__ import annotations
-
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.friday import judge, state
 

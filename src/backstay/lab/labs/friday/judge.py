@@ -3,8 +3,6 @@
 Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
 """
 
-from __future__ import annotations
-
 from backstay.lab.cluster.control_plane import DATA
 from backstay.lab.cluster.restore_check import why_no_answer, why_no_etcd
 from backstay.lab.cluster.scene import Scene

@@ -3,8 +3,6 @@
 The disk is a small file system in memory. If the kernel does not let an ordinary user mount it, etcd gets a low quota instead.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """Lab 1, `namespace`: `production` was deleted, and others have worked on since."""
 
-from __future__ import annotations
-
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.namespace import judge, state
 

@@ -3,8 +3,6 @@
 Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
 """
 
-from __future__ import annotations
-
 from backstay.kube.compare import Change, ObjectChange
 from backstay.kube.export import ExportContext, Left, left_out
 from backstay.kube.export.drift import written_fields

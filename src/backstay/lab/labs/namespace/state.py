@@ -1,7 +1,5 @@
 """Creates a cluster that has lost a namespace, Monday's backup, and three objects that other users wrote after the backup."""
 
-from __future__ import annotations
-
 import json
 
 from backstay.lab.cluster import control_plane

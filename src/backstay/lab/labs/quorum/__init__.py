@@ -1,7 +1,5 @@
 """Lab 9, `quorum`: one of three members is left."""
 
-from __future__ import annotations
-
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.quorum import judge, state
 

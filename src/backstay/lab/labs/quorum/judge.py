@@ -3,8 +3,6 @@
 Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
 """
 
-from __future__ import annotations
-
 from backstay.errors import BackstayError
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.definition import Fact, once

@@ -1,7 +1,5 @@
 """Three members get forty orders after the last backup; then two machines are replaced by empty ones."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from backstay.errors import BackstayError

@@ -1,7 +1,5 @@
 """Lab 3, `quota`: the store is full although nobody has changed anything."""
 
-from __future__ import annotations
-
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.quota import judge, state
 

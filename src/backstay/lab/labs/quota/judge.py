@@ -3,8 +3,6 @@
 Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
 """
 
-from __future__ import annotations
-
 from backstay.etcd.messages.results import MemberStatus
 from backstay.lab.cluster.restore_check import lasting
 from backstay.lab.cluster.scene import Scene

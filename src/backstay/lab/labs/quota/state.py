@@ -1,7 +1,5 @@
 """Writes seven hundred versions of one Event, then restarts etcd with a lower quota, so that one write raises the alarm."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 from backstay.errors import BackstayError

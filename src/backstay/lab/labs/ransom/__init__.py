@@ -1,7 +1,5 @@
 """Lab 10, `ransom`: an intruder was on the backup server, and etcd was emptied."""
 
-from __future__ import annotations
-
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.ransom import judge, state
 

@@ -3,8 +3,6 @@
 Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
 """
 
-from __future__ import annotations
-
 import hashlib
 
 from backstay.lab.cluster.restore_check import lasting, why_no_etcd, why_not_state_of

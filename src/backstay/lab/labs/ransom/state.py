@@ -1,7 +1,5 @@
 """An emptied etcd, and five files: two of random bytes, one empty, one with an intruder, and a tape that lacks an order."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Lab 5, `rotten`: four backups are left, of a job that always reported success."""
 
-from __future__ import annotations
-
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.rotten import judge, state
 

@@ -3,8 +3,6 @@
 Each condition is a function. It returns "" if the condition holds, otherwise one sentence about the problem.
 """
 
-from __future__ import annotations
-
 from backstay.errors.suggest import OWN, suggest
 from backstay.lab.cluster.control_plane import DATA
 from backstay.lab.cluster.restore_check import lasting, why_not_on, why_not_state_of

@@ -1,7 +1,5 @@
 """Removes etcd's data and leaves four backups: one cut in half, one with a changed letter, one without its SHA-256, one old."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import time

@@ -1,7 +1,5 @@
 """Lab 8, `secrets`: anyone who reads etcd's disk can read the Secrets."""
 
-from __future__ import annotations
-
 from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.secrets import judge, state
 

@@ -1,7 +1,5 @@
 """The default of every cluster: two Secrets, as plain in etcd as every other object."""
 
-from __future__ import annotations
-
 from backstay.lab.cluster import control_plane
 from backstay.lab.cluster.scene import Scene
 

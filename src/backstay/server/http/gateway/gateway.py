@@ -7,8 +7,6 @@ POST /v3/watch {"create_request":{...}}     200, then a line {"result":{...}} fo
 Python needs seconds for a megabyte of JSON. So a worker thread converts long messages, and other clients do not wait.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import deque

@@ -6,8 +6,6 @@ Python's `json` cannot be used: clients of etcd see Go's messages, and `protojso
 because it depends on the field whether 1.0 is allowed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from enum import Enum, auto

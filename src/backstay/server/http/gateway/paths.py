@@ -1,7 +1,5 @@
 """The gateway's paths, each with its gRPC method and message types."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from google.protobuf.message import Message

@@ -8,8 +8,6 @@ From JSON: names may also be in camel case, numbers may be strings, and enumerat
 Error messages are the same as in Go, because some clients compare them. The space after a comma depends on the build of etcd.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re
