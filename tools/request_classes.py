@@ -55,7 +55,7 @@ from dataclasses import field
 from enum import IntEnum
 
 from backstay.formats.requests.codec import Field, FieldType, Message
-from backstay.runtime.quick_dataclass import dataclass
+from dataclasses import dataclass
 '''
 
 

@@ -6,7 +6,6 @@ It may run with the source of an earlier release, so it imports nothing from `te
 """
 
 import contextlib
-import dataclasses
 import gc
 import importlib
 import itertools
@@ -35,9 +34,7 @@ def load_modules() -> None:
     for module in pkgutil.walk_packages(backstay.__path__, "backstay."):
         if not module.name.startswith(_UNUSED):
             with contextlib.suppress(ImportError):  # of an optional library
-                for value in vars(importlib.import_module(module.name)).values():
-                    if isinstance(value, type):
-                        dataclasses.is_dataclass(value)  # each command would otherwise complete its `quick_dataclass`es
+                importlib.import_module(module.name)
     gc.freeze()
 
 

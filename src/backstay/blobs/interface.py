@@ -11,13 +11,13 @@ a call that changes something; the wrapper `retry` does.
 
 import re
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from enum import Enum
 from pathlib import Path
 from typing import NamedTuple, Protocol, runtime_checkable
 
 from backstay import errors
-from backstay.runtime.quick_dataclass import dataclass
 
 CHUNK_BYTES = 1 << 20
 """The usual size of a chunk in a stream."""

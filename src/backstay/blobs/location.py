@@ -21,7 +21,7 @@ import pwd
 import re
 from collections.abc import Callable, Mapping
 from contextlib import closing
-from dataclasses import field
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import parse_qsl, unquote, urlsplit
@@ -32,7 +32,6 @@ from backstay.blobs.interface import BlobStore, check_name
 from backstay.https.credential_variables import tidied
 from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry.redaction import register_variables
 
 if TYPE_CHECKING:

@@ -6,9 +6,8 @@ its own help, so this module must not import other modules of backstay. The comm
 """
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from enum import Enum
-
-from backstay.runtime.quick_dataclass import dataclass
 
 
 class Section(Enum):

@@ -5,10 +5,10 @@
 unsupported format, and 128 for an unusable certificate file. For all other failures, each command has its own status.
 """
 
+from dataclasses import dataclass
 from enum import Enum
 
 from backstay.errors import ExitStatus
-from backstay.runtime.quick_dataclass import dataclass
 
 
 class Failure(Enum):

@@ -1,7 +1,7 @@
 """The contents of `backstay.toml` as typed values, which `parser` has checked. A field declares its setting."""
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from pathlib import Path
 
@@ -12,7 +12,6 @@ from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Policy
 from backstay.policy.tiers import Tier, retention_of
-from backstay.runtime.quick_dataclass import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,5 +1,6 @@
 """The promise to one cluster: how often it is backed up, where and how long backups stay, and what the 3-2-1 rule still needs."""
 
+from dataclasses import dataclass
 from datetime import timedelta
 from urllib.parse import urlsplit
 
@@ -10,7 +11,6 @@ from backstay.policy.retention.periods import Period
 from backstay.policy.schedule import usual_interval
 from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.policy.tiers import Tier
-from backstay.runtime.quick_dataclass import dataclass
 
 OBJECT_STORES = ("s3", "gs", "az")
 

@@ -11,7 +11,7 @@ the trust document.
 
 import hashlib
 from collections.abc import Iterable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
 from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
@@ -21,7 +21,6 @@ from backstay.crypto import bech32
 from backstay.crypto.identity_files import mistyped, no_identity
 from backstay.crypto.object_encryption import EpochId, EpochKey
 from backstay.crypto.pasted_keys import age_identities_in
-from backstay.runtime.quick_dataclass import dataclass
 
 AGE = "age"
 SALT_SIZE = 16

@@ -29,7 +29,7 @@ Without a key (suite `PLAINTEXT`) the tag is a SHA-256, which detects damage but
 import hashlib
 import hmac
 import struct
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
 from typing import NamedTuple
@@ -40,7 +40,6 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from backstay import errors
-from backstay.runtime.quick_dataclass import dataclass
 
 MAGIC = b"BSTY1"
 TRAILER_MAGIC = b"BSTY"

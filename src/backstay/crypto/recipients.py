@@ -15,13 +15,12 @@ import subprocess
 import tempfile
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any, BinaryIO, Protocol
 
 from backstay import errors
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.runtime.child_processes import environment_for
-from backstay.runtime.quick_dataclass import dataclass
 
 _CHUNK_BYTES = 1 << 20
 _AGE = re.compile(r"age1[a-z0-9]*|AGE1[A-Z0-9]*")

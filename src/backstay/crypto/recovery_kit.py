@@ -3,12 +3,12 @@
 import hmac
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 
 from backstay import errors
 from backstay.crypto.key_slots import AgeIdentity, identity_of, read_identities
 from backstay.crypto.pasted_keys import age_identities_in
 from backstay.crypto.signatures import SEED_SIZE, SigningKey, read_signing_key, read_signing_keys
-from backstay.runtime.quick_dataclass import dataclass
 
 _REPLACEMENT = b"backstay identity of a replacement kit 1"
 

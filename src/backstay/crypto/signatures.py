@@ -12,7 +12,7 @@ import binascii
 import json
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
@@ -21,7 +21,6 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey,
 
 from backstay import errors
 from backstay.crypto.pasted_keys import SIGNING_DIGITS, SIGNING_KEY, keys_in
-from backstay.runtime.quick_dataclass import dataclass
 
 LARGEST_DOCUMENT = 16 << 20
 """The greatest size of a document in bytes."""

@@ -5,10 +5,10 @@ JSON, and one function turns findings into an exit status. The codes are a stabl
 """
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
 
 from backstay.errors.suggest import advice
-from backstay.runtime.quick_dataclass import dataclass
 
 
 class Severity(IntEnum):

@@ -1,10 +1,10 @@
 """The parts of an error, and the catalogue of all declared errors."""
 
+from dataclasses import dataclass
 from enum import Enum, IntEnum
 from typing import Any, ClassVar, Self, cast
 
 from backstay.errors.suggest import advice
-from backstay.runtime.quick_dataclass import dataclass
 
 
 class ExitStatus(IntEnum):

@@ -6,13 +6,12 @@ This module is pure: it opens no file and resolves no name. Secrets do not appea
 import contextlib
 import re
 from collections.abc import Iterable
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from typing import Literal
 from urllib.parse import urlsplit
 
 from backstay import errors
 from backstay.etcd import timeouts
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry.redaction import register_secret
 
 DEFAULT_PORT = 2379

@@ -6,7 +6,7 @@ The checks never change anything.
 import contextlib
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from backstay import errors
 from backstay.errors.unknown import Maybe, Unknown
@@ -14,7 +14,6 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.messages.results import Alarm, AlarmType, MemberStatus
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
 from backstay.text.values import hex_id
 

@@ -1,6 +1,6 @@
 """A loss that a person has accepted for all repositories, as it is stored (docs/formats/history.md)."""
 
-from backstay.runtime.quick_dataclass import dataclass
+from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,6 +18,7 @@ snapshot is compared with a member that has compacted in the meantime.
 
 import re
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from backstay import errors
@@ -25,7 +26,6 @@ from backstay.errors import FormatError
 from backstay.formats import mvcc
 from backstay.formats.bbolt import Buffer
 from backstay.formats.crc32c import crc32c, extend
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import NO_COMPACTION, Revision
 
 Span = tuple[int, int, int, int]

@@ -16,10 +16,10 @@ import hashlib
 import json
 import re
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from typing import NoReturn
 
 from backstay.errors import FormatError
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import ClusterId, MemberId, hex_id
 
 _MAX_ID = (1 << 64) - 1

@@ -17,6 +17,7 @@ fields that were never set, so readers treat an absent field as zero.
 """
 
 import re
+from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple
 
@@ -24,7 +25,6 @@ from backstay.errors import FormatError
 from backstay.formats import membership, protowire
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.protowire import BYTES, VARINT
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import MemberId
 
 

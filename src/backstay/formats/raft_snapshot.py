@@ -21,6 +21,7 @@ leaf. We write only the tree: etcd also writes its watchers and statistics, whic
 
 import re
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from backstay.errors import FormatError, findings
@@ -30,7 +31,6 @@ from backstay.formats.crc32c import crc32c
 from backstay.formats.membership import ConfState, JsonObject, Member
 from backstay.formats.protowire import BYTES, VARINT
 from backstay.formats.wal.layout import SnapshotRecord
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import MemberId, hex_id
 
 RAFT_SNAPSHOT_DAMAGED = findings.declare(

@@ -25,11 +25,11 @@ All u64 numbers are big-endian. Every release of etcd keeps unknown buckets and 
 """
 
 import dataclasses
+from dataclasses import dataclass
 from enum import IntEnum
 
 from backstay.errors import FormatError
 from backstay.formats import protowire
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import LeaseId, MemberId, Revision
 
 ALARM = b"alarm"

@@ -4,7 +4,7 @@ Repositories and plain copies differ only in how they store a hold: see `reposit
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
@@ -12,7 +12,6 @@ from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.errors.suggest import advice
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.deletion import MassDeletion
-from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
     from backstay.history.last_backups import LastBackup, LastBackups

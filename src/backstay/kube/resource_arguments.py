@@ -6,11 +6,11 @@ unless the user chooses another namespace, or all namespaces. If nothing is foun
 
 import difflib
 from collections.abc import Callable, Iterator, Sequence, Set
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
 from backstay import errors
 from backstay.errors.suggest import fragment
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
 from backstay.text.escapes import escaped
 

@@ -3,10 +3,10 @@
 Above the decoder, objects are always plain JSON values, as the API server prints them.
 """
 
+from dataclasses import dataclass
 from enum import Enum
 from typing import Any, NamedTuple
 
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import LeaseId, Revision
 
 JsonObject = dict[str, Any]

@@ -21,6 +21,7 @@ each backup is good and which cluster it belongs to.
 """
 
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
 
@@ -28,7 +29,6 @@ from backstay.formats.assessment import NOT_ASSESSED, Assessment
 from backstay.policy.retention.decide import kept_by_rules
 from backstay.policy.retention.last_readable import last_readable
 from backstay.policy.retention.policy import EXTRA_KEPT, GRACE, Policy
-from backstay.runtime.quick_dataclass import dataclass
 
 DEFAULT_KEEP_LAST = 3
 

@@ -6,14 +6,13 @@ Other modules measure whether the promise is kept.
 """
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, timedelta, tzinfo
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import DAY, DEFAULT, Count, Policy, Rule
-from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
     from backstay.policy.cron_schedule import CronSchedule

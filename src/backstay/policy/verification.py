@@ -5,9 +5,8 @@ a longer pause, the round is larger. New points also make it larger, so the prom
 """
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 from datetime import datetime, timedelta
-
-from backstay.runtime.quick_dataclass import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,5 +1,6 @@
 """`backstay.json` describes a repository. The root key signs it; it is written once, and everybody can read it."""
 
+from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 
@@ -7,7 +8,6 @@ from backstay import errors
 from backstay.crypto.signatures import SigningKey, read_document, sign_document
 from backstay.repository import object_names
 from backstay.repository.document_fields import head_of, open_document, time_text
-from backstay.runtime.quick_dataclass import dataclass
 
 
 class Encryption(Enum):

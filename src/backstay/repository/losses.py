@@ -1,11 +1,10 @@
 """What a repository has lost for good. `notes.write_offs` stores it."""
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from backstay.repository import object_names
-from backstay.runtime.quick_dataclass import dataclass
 
 
 class ManifestRange(NamedTuple):

@@ -6,7 +6,7 @@
 
 import hashlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from typing import Any
@@ -34,7 +34,6 @@ from backstay.repository.trust.documents import (
     encode_trust,
     require_description,
 )
-from backstay.runtime.quick_dataclass import dataclass
 
 Entropy = Callable[[int], bytes]
 """Returns the requested number of random bytes."""

@@ -12,7 +12,7 @@ was started manually.
 """
 
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -22,7 +22,6 @@ from backstay.etcd.connection_options import CONTAINER_DOMAIN, ConnectionOptions
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.host_root import host_root as host_root
 from backstay.runtime import machine
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
 from backstay.telemetry.details import tell_detail
 

@@ -6,11 +6,10 @@ ignored, and an empty variable counts as unset.
 """
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from types import MappingProxyType
 
 from backstay import errors
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import duration_seconds as duration_seconds
 
 Flags = Mapping[str, tuple[str, ...]]

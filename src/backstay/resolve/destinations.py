@@ -4,7 +4,7 @@ import math
 import os
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -42,7 +42,6 @@ from backstay.resolve.accepted_loss import give_up, noted_on_host
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.repositories import Access, opened_destination, opened_repository, state_of
 from backstay.runtime.clock import SystemClock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter
 

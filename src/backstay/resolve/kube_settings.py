@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,7 +12,6 @@ from backstay.resolve.decryption_keys import decryption_of, read_text
 from backstay.resolve.sources import Sources, has_several_backups
 from backstay.resolve.store_keys import is_configuration
 from backstay.runtime.clock import SystemClock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
 from backstay.text.values import Revision
 

@@ -8,7 +8,7 @@ the recipients of the repository decrypt it; their credentials come from the env
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -22,7 +22,6 @@ from backstay.resolve.identities import given_identities, read_identity, readabl
 from backstay.resolve.repository_names import Named
 from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Reporter
 
 if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read a file do not need it

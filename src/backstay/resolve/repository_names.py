@@ -6,7 +6,7 @@ directory or file. If neither exists, the error suggests the nearest name.
 
 import os
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,7 +14,6 @@ from backstay import errors
 from backstay.errors.suggest import advice, fragment
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.runtime import file_status
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.encoding import decode_text
 
 if TYPE_CHECKING:  # loaded when a name is looked up: most sources are files

@@ -1,14 +1,13 @@
 """Restores a snapshot file into data directories: the job of `snapshot restore`, and of `restore` with a file or a folder."""
 
 import contextlib
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from backstay.durable import LocalDisk
 from backstay.host.ownership import give_restored
 from backstay.runtime import file_status
 from backstay.runtime.malloc import keep_small_blocks
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, RestoreResult, Target

@@ -16,7 +16,7 @@ configuration, the id of a backup or `latest` is enough (`copy_choice.py`).
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -39,7 +39,6 @@ from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, look_up
 from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import lacks_its_log
 from backstay.snapshot.opened.file_type import last_resort, other_copy
 from backstay.telemetry import Reporter, SilentReporter

@@ -13,6 +13,7 @@ import mmap
 import os
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass
 from itertools import groupby
 from operator import itemgetter
 from pathlib import Path
@@ -25,7 +26,6 @@ from backstay.formats.bbolt import build
 from backstay.formats.bbolt.builder import usual_meta_pages
 from backstay.runtime import native
 from backstay.runtime.closeable import Closing
-from backstay.runtime.quick_dataclass import dataclass
 
 Element = tuple[bytes, bytes]
 Bucket = tuple[bytes, Iterable[Element]]

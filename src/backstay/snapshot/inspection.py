@@ -1,11 +1,10 @@
 """The result of reading a store once: counts, hashes, contents, and all findings."""
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING
 
 from backstay.formats import hashkv
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:

@@ -5,6 +5,7 @@ written to disk.
 """
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from backstay.errors import FormatError
 from backstay.formats import schema
@@ -13,7 +14,6 @@ from backstay.formats.bbolt.pages import Elements, decode_inline_page, load_pack
 from backstay.formats.bbolt.pages import Leaf as LeafPage
 from backstay.formats.crc32c import extend
 from backstay.formats.hashkv import HashFeed, HashKV
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress, SilentProgress
 
 

@@ -5,9 +5,9 @@ existing keys. The VERSION exists since 3.6.
 """
 
 import re
+from dataclasses import dataclass
 
 from backstay.errors.findings import Finding, Severity
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.inspection import Inspection, Trailer
 from backstay.text.values import size_text
 

@@ -12,6 +12,7 @@ ones fail, so that the report is complete. The level reached is the level below 
 """
 
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from enum import IntEnum
 
 from backstay.errors import FormatError, findings
@@ -19,7 +20,6 @@ from backstay.errors.findings import Finding, Severity
 from backstay.formats import schema
 from backstay.formats.hashkv import CURRENT_RULE, HashFeed
 from backstay.formats.record_scan import KeyspaceSurvey
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import consistency
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
 from backstay.snapshot.opened import OpenedStore

@@ -12,10 +12,9 @@ to read.
 import re
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.sources.key_text import key_bytes
 
 if TYPE_CHECKING:

@@ -5,12 +5,12 @@ import json
 import re
 import socket
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from backstay.backups.agent.alert_receivers import Service
-from backstay.runtime.quick_dataclass import dataclass
 
 _TEAMS = re.compile(r"\.logic\.azure\.[a-z]+|\.api\.powerplatform\.com")
 _LONGEST_CHAT = 1900

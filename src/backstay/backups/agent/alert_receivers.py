@@ -14,11 +14,9 @@ import hashlib
 import re
 import shlex
 from collections.abc import Iterable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from enum import Enum
 from urllib.parse import unquote, urlsplit
-
-from backstay.runtime.quick_dataclass import dataclass
 
 VARIABLE = "BACKSTAY_ALERT"
 """This variable replaces the setting."""

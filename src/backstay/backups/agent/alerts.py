@@ -10,7 +10,7 @@ import json
 import logging
 import socket
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -27,7 +27,6 @@ from backstay.durable import Disk
 from backstay.durable.notes import read_note, write_note
 from backstay.durable.state_directory import ClusterDirectory, StateDirectory
 from backstay.errors.suggest import OWN, decode_advice, encode_advice, suggest
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.typed_json import from_json, to_json
 
 _log = logging.getLogger(__name__)

@@ -9,7 +9,7 @@ with copy.open() as opened:            raises the errors of the storage, before 
 
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Protocol
 
@@ -19,7 +19,6 @@ from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.formats.assessment import Assessment
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.record.entries import Entry
-from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
     from backstay.backups.create.create import BackupReport

@@ -1,14 +1,13 @@
 """Says in which copies a backup is due, and why. Pure: the caller has looked at the host and at etcd."""
 
 from collections.abc import Collection, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 
 from backstay.backups.agent.journal import CopyMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.policy.schedule import NextRun, Why, exposure, next_run
-from backstay.runtime.quick_dataclass import dataclass
 
 OWN_REASONS = frozenset((Why.REQUESTED, Why.HISTORY, Why.KEYS, Why.AUTH, Why.ALERT))
 """For these reasons, a host makes the backup itself. Another host's backup has neither its files nor its comparison."""

@@ -1,11 +1,11 @@
 """What `run` has last found out about etcd itself. It stands beside the verdict on the backups, and changes no exit status."""
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from backstay.backups.agent.problems import Problem
 from backstay.repository.record.entries import Entry, Kind
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
 from backstay.text.times import age_text, moment_text
 

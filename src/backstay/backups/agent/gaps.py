@@ -5,12 +5,12 @@ file of the record is lost. The time before it is then unknown, and not a gap.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import NamedTuple
 
 from backstay.repository.record.entries import OK, RETIRED, Entry, Kind, Promise
-from backstay.runtime.quick_dataclass import dataclass
 
 _SAME_BACKUP = timedelta(minutes=1)
 """The name of a plain file has its time only to the second, and the next free one if that is taken."""

@@ -12,7 +12,7 @@ import itertools
 import json
 import os
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import field, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -25,7 +25,6 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import advice
 from backstay.policy.schedule import RECENT_RUNS, Run
 from backstay.runtime import file_status
-from backstay.runtime.quick_dataclass import dataclass
 
 _FORMAT = 1
 _PREFIX = "runs-"

@@ -10,7 +10,7 @@ import json
 import logging
 import os
 from collections.abc import Collection, Iterable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from pathlib import Path
 
@@ -19,7 +19,6 @@ from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Route, Severity, declare
 from backstay.runtime import file_status
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.typed_json import from_json, to_json
 
 _log = logging.getLogger(__name__)

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
@@ -13,7 +14,6 @@ from backstay.durable.notes import read_note, write_note
 from backstay.durable.state_directory import StateDirectory
 from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.record.entries import OK, Entry, Kind, Promise, RecordedTrouble, decode_entry, encode_entry
-from backstay.runtime.quick_dataclass import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,14 +1,13 @@
 """The problems that a run has met, as values. Alerts write them as text, and `status` shows those that only this host knows."""
 
 from collections.abc import Iterable
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
 from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.errors.known_values import current_shell
 from backstay.errors.suggest import Command, Sentence
 from backstay.history.holds import Suspicion
-from backstay.runtime.quick_dataclass import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,7 +1,7 @@
 """Compares what was promised to a cluster with what its record says has happened, in a period. Pure."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
 from itertools import groupby
@@ -14,7 +14,6 @@ from backstay.errors.suggest import advice
 from backstay.history.holds import HISTORY_BREAK
 from backstay.repository.record.entries import OK, WRITTEN_OFF, Entry, Kind, Promise
 from backstay.repository.record.segments import Record
-from backstay.runtime.quick_dataclass import dataclass
 
 _ONE_EVENT = timedelta(hours=1)
 """Each repository and each host records the same break or recovery, within this time."""

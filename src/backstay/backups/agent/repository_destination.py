@@ -7,7 +7,7 @@ today and deletes old points. A maintainer opens it with an identity, so it can 
 import logging
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -80,7 +80,6 @@ from backstay.repository.record.entries import Entry
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Documents, Entropy, Repository
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import outcome
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress, SilentProgress

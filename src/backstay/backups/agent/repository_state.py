@@ -2,6 +2,7 @@
 
 import heapq
 from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cache, partial
 from itertools import takewhile
@@ -24,7 +25,6 @@ from backstay.repository.points.extra_backups import extra_backups, tagged_as_ex
 from backstay.repository.record.entries import Entry
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.verify import Level
 
 _CLOCKS_DIFFER = timedelta(minutes=10)

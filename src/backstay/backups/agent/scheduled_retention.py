@@ -7,6 +7,7 @@ the oldest first.
 
 import logging
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -28,7 +29,6 @@ from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.holds import read_holds
 from backstay.repository.retention.pins import pinned_points
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress
 
 RETENTION_WAITS = declare(

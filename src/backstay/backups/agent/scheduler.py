@@ -13,7 +13,7 @@ If a place fails, the report has its error, and the run continues. `due` says wh
 import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from backstay import errors
@@ -27,7 +27,6 @@ from backstay.errors.findings import Finding, Severity, worst
 from backstay.policy.schedule import NextRun, Run, Why, allowance
 from backstay.repository.record.entries import STALE
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import Workers, unexpected
 from backstay.telemetry.log import describe_failure
 

@@ -6,7 +6,7 @@ verification always comes with its date and the programs that reached it.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import PurePath
 from typing import NamedTuple
@@ -61,7 +61,6 @@ from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.repository.points.name_conflicts import NAME_SHARED
 from backstay.repository.record.entries import OK, RETIRED, STALE, Entry, Kind
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import span_text
 
 ARCHIVE_PAUSE = timedelta(minutes=2)

@@ -9,6 +9,7 @@ In doubt, two backups are better than none: a host that cannot read or write the
 
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING
@@ -18,7 +19,6 @@ from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.objectives import Promised
 from backstay.history.repository_holds import break_findings
 from backstay.repository.notes.turns import Claim, Heartbeat, TurnNotes
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.workers import Workers
 from backstay.telemetry.log import describe_failure
 

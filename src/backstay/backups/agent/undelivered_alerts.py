@@ -7,6 +7,7 @@ import contextlib
 import json
 import logging
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
@@ -15,7 +16,6 @@ from backstay.backups.agent.alert_receivers import Receiver
 from backstay.durable import LocalDisk
 from backstay.durable.notes import read_note, remove_note, write_note
 from backstay.durable.state_directory import StateDirectory
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.times import moment_text
 
 _log = logging.getLogger(__name__)

@@ -8,6 +8,7 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import IntEnum
 
@@ -15,7 +16,6 @@ from backstay.formats.assessment import NOT_ASSESSED, Assessment
 from backstay.formats.times import read_relative, read_time
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.verification_results import Fact, PointFact
-from backstay.runtime.quick_dataclass import dataclass
 
 _LATEST = re.compile(r"latest(?:~([0-9]{1,5}))?")
 _SHORT_ID = re.compile(r"([0-9a-f]{6,15})-([1-9][0-9]*)")

@@ -12,6 +12,7 @@ follower never writes to etcd, compacts it, or creates a lease.
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 
@@ -25,7 +26,6 @@ from backstay.backups.archive.store_keys import KeyCheck
 from backstay.backups.archive.uploader import Sender
 from backstay.repository.records import StoredRecord
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 
 __all__ = ["Follower", "FollowerStatus", "Intervals", "State"]
 

@@ -1,6 +1,6 @@
 """How often the archive does each of its jobs."""
 
-from backstay.runtime.quick_dataclass import dataclass
+from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)

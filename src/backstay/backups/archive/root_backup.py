@@ -13,6 +13,7 @@ import hashlib
 import json
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
@@ -21,7 +22,6 @@ from backstay.durable import Disk, translated, write_durable
 from backstay.repository import object_names
 from backstay.repository.records import StoredRecord
 from backstay.runtime import file_status
-from backstay.runtime.quick_dataclass import dataclass
 
 _NAME = re.compile(rf"root-({object_names.LINEAGE})-([0-9]{{16}})")
 

@@ -8,7 +8,7 @@ import contextlib
 import os
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -33,7 +33,6 @@ from backstay.etcd.connection_options import ConnectionOptions
 from backstay.policy.retention.policy import Policy
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import SilentProgress
 
 _RENEWED_AFTER = 3600.0

@@ -6,6 +6,7 @@ follower, or if that takes too long, the backup is made without these records, a
 
 import os
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
@@ -17,7 +18,6 @@ from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Repository
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.wait import poll
 
 PATIENCE_SECONDS = 20.0

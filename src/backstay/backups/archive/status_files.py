@@ -8,6 +8,7 @@
 import contextlib
 import json
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -15,7 +16,6 @@ from typing import TYPE_CHECKING, Any
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.runtime import file_status
-from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
     from backstay.backups.archive.follower import FollowerStatus

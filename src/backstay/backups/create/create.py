@@ -5,7 +5,7 @@
 
 import contextlib
 from collections.abc import Iterable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from itertools import pairwise
@@ -61,7 +61,6 @@ from backstay.repository.records import record_of
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime import file_status, native
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import OpenedStore

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
@@ -14,7 +14,6 @@ from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.formats.assessment import Answer
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.snapshot.save import SaveReport, saved_without_name
 from backstay.snapshot.save.majority import MEMBER_OUTVOTED, from_majority

@@ -1,7 +1,7 @@
 """The settings of a cluster's backups, and what a caller may add for a single one."""
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 
@@ -12,7 +12,6 @@ from backstay.policy.retention.policy import Policy
 from backstay.repository.points.companions import CompanionSet
 from backstay.repository.points.incremental import BaseRule
 from backstay.runtime import machine
-from backstay.runtime.quick_dataclass import dataclass
 
 USUAL_CLUSTER = "etcd"
 

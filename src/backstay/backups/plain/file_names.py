@@ -5,9 +5,8 @@ Pure. The time in a name is UTC. Files with other names belong to somebody else 
 
 import re
 from collections.abc import Collection
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-
-from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "etcd-backup-"
 RECORD_SUFFIX = ".json"

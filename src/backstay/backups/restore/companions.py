@@ -6,6 +6,7 @@ exist, and existing files do not change. Links are restored as links, but no fil
 
 import os
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
@@ -13,7 +14,6 @@ from backstay.crypto.key_slots import AgeIdentity
 from backstay.durable import Disk, durable_directory, durable_file, refuse_occupied, translated
 from backstay.repository.points.companions import Companion, CompanionFile, companions_of, contents_of
 from backstay.repository.points.reader import PointReader
-from backstay.runtime.quick_dataclass import dataclass
 
 _DIRECTORY_MODE = 0o700
 

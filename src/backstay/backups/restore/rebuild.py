@@ -14,6 +14,7 @@ expired since that revision, it is created again: keys that are attached to a mi
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
@@ -30,7 +31,6 @@ from backstay.repository.points.reader import PointReader, VerifyingReader
 from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.repository import Entropy
 from backstay.runtime import native
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.canonical import CanonicalFile, Element, SnapshotFile, build_canonical
 from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS
 from backstay.telemetry import Progress, SilentProgress

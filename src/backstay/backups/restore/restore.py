@@ -7,7 +7,7 @@ snapshot; the rebuilt file becomes their database.
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -24,7 +24,6 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
 from backstay.runtime import file_status, native
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.canonical import ReadBack
 from backstay.snapshot.inspect import Trailer, inspect

@@ -4,6 +4,7 @@ The file never has a name while it has content, so the kernel deletes it when th
 freed blocks contain unencrypted values until they are overwritten; in memory nothing reaches a disk, unless the machine swaps.
 """
 
+from dataclasses import dataclass
 from pathlib import Path
 
 from backstay.backups.restore.rebuild import Rebuilt, rebuilt_into
@@ -11,7 +12,6 @@ from backstay.durable import DurableFile, Held, LocalDisk, translated
 from backstay.durable.nameless_file import NamelessFile
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.opened.open import open_nameless
 from backstay.telemetry import Progress

@@ -3,7 +3,7 @@
 import contextlib
 import os
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -30,7 +30,6 @@ from backstay.repository.record.events import record
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.pins import pinned
 from backstay.runtime.clock import Clock, SystemClock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
 

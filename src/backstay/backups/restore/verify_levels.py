@@ -13,7 +13,7 @@ Only errors of the storage are raised, because they do not concern the backup.
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -33,7 +33,6 @@ from backstay.repository.points.native_records import proven_revisions
 from backstay.repository.points.reader import RESTORED_CLASSES, PointReader, VerifyingReader
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime import native
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
 

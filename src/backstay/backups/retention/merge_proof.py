@@ -5,7 +5,7 @@ identity cannot prove anything, so the replaced runs stay until a host with an i
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from backstay import errors
 from backstay.crypto.object_encryption import HEADER_SIZE, decode_header
@@ -16,7 +16,6 @@ from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.lineage.point_states import has_history, replaced_by
 from backstay.repository.repository import Repository
 from backstay.repository.retention.run_merge import prove_row
-from backstay.runtime.quick_dataclass import dataclass
 
 MERGE_WRONG = declare(
     "merge-wrong",

@@ -8,6 +8,7 @@ and `extend`, a failure is only a finding, so a backup succeeds without its lock
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import takewhile
 from typing import NamedTuple
@@ -23,7 +24,6 @@ from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
 from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.repository import Repository
 from backstay.repository.retention import holds
-from backstay.runtime.quick_dataclass import dataclass
 
 NOT_LOCKED = declare(
     "objects-not-locked",

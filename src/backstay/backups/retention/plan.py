@@ -7,7 +7,7 @@ what a person has read. A new backup changes the hash only if other points or ob
 import hashlib
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from backstay.blobs.interface import Blob
@@ -30,7 +30,6 @@ from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import with_extra_backups
 from backstay.repository.retention.holds import Hold, held_backups
-from backstay.runtime.quick_dataclass import dataclass
 
 HEAD_LEVEL = "coherent"
 """The newest point must be verified to this level before older points can be deleted."""

@@ -18,7 +18,7 @@ without a lock is a finding. A point counts as deleted, and is recorded, only af
 
 import logging
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from backstay import errors
@@ -50,7 +50,6 @@ from backstay.repository.retention.maintenance_lock import MaintenanceLease, mai
 from backstay.repository.retention.pins import pinned_points, remove_stale_pins
 from backstay.repository.retention.reserved_space import keep_room
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.plural import counted
 

@@ -4,6 +4,7 @@ Only this host's own memory explains a mark. What a commit says about its policy
 """
 
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 
 from backstay.backups.retention.policy_check import all_marks, marks_of
@@ -11,7 +12,6 @@ from backstay.policy.retention.policy import Policy
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.maintenance_changes import Expiry, is_by_hand
 from backstay.repository.lineage.manifest import Manifest
-from backstay.runtime.quick_dataclass import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,6 +11,7 @@ the call has succeeded. An interrupted `get` continues at the same offset.
 import logging
 import random
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from itertools import zip_longest
 from typing import NamedTuple
@@ -19,7 +20,6 @@ from backstay import errors
 from backstay.blobs.interface import CHUNK_BYTES, Blob, BlobStore, Chunks, Content, can_repeat, list_after, pieces
 from backstay.blobs.wrappers.base import ForwardingStore
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
 
 _log = logging.getLogger(__name__)

@@ -6,10 +6,10 @@ right side has one more. `data/etcd/*/snapshot.expect.json` has the tables of fi
 """
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from enum import Enum
 
 from backstay.cli.output.tables import Align, cell_width, pad
-from backstay.runtime.quick_dataclass import dataclass
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,6 +9,7 @@ import sys
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import dataclass
 from enum import Enum
 
 import click
@@ -17,7 +18,6 @@ from backstay.cli import invocation
 from backstay.cli.diagnostic_log import printed_log
 from backstay.cli.output.terminal import coloured, escape, escape_message, wants_colours
 from backstay.runtime.clock import Clock, SystemClock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry.progress import LoggedProgress, Progress, SilentProgress
 
 PATIENCE_SECONDS = 1.0

@@ -5,13 +5,13 @@ other call is sent again only if the first attempt certainly sent nothing. The m
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from enum import Enum
 
 from google.protobuf.message import Message
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.timeouts import Deadline
-from backstay.runtime.quick_dataclass import dataclass
 
 
 class CallShape(Enum):

@@ -3,13 +3,13 @@
 Only the functions `*_of` use etcd's messages.
 """
 
+from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple
 
 from backstay.etcd.pb import auth_pb2 as auth
 from backstay.etcd.pb import kv_pb2 as kv
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import ClusterId, LeaseId, MemberId, Revision, hex_id
 
 

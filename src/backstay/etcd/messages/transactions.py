@@ -3,6 +3,7 @@
 Callers of `kv.txn` create them; only this module converts them to etcd's messages.
 """
 
+from dataclasses import dataclass
 from typing import Self, Unpack
 
 from backstay.etcd.messages.requests import FROM_KEY as FROM_KEY
@@ -11,7 +12,6 @@ from backstay.etcd.messages.requests import prefix_end as prefix_end
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats.sort_order import SortOrder as SortOrder
 from backstay.formats.sort_order import SortTarget as SortTarget
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import LeaseId, Revision
 
 _SIGNS = {

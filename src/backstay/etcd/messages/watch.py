@@ -5,7 +5,7 @@ come before those of the next.
 """
 
 import re
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import NamedTuple, cast
 
@@ -15,7 +15,6 @@ from backstay.etcd.grpc_errors import StatusCode, translate_text
 from backstay.etcd.messages.results import Header, KeyValue, header_of, key_value_of
 from backstay.etcd.pb import kv_pb2 as kv
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import Revision
 
 NOW = Revision(0)

@@ -3,12 +3,13 @@
 Available as `client.auth`. `transport/calls.py` handles the client's own login.
 """
 
+from dataclasses import dataclass
+
 from backstay.etcd.messages import methods, results
 from backstay.etcd.messages.results import Header, Permission, PermissionType, header_of
 from backstay.etcd.pb import auth_pb2
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import Caller
-from backstay.runtime.quick_dataclass import dataclass
 
 _TYPES = {
     PermissionType.READ: auth_pb2.Permission.READ,

@@ -4,11 +4,11 @@ Available as `client.cluster`. A change that may have reached etcd is never sent
 """
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from backstay.etcd.messages import methods, results
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import Caller
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import MemberId
 
 

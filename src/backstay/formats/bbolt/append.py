@@ -7,7 +7,7 @@ old file, and then replaces the older of its two meta pages (`next_meta_page`). 
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.builder import write_bucket, write_root
@@ -15,7 +15,6 @@ from backstay.formats.bbolt.layout import Item, Meta
 from backstay.formats.bbolt.page_writer import PagePlace, PageWriter, Sink
 from backstay.formats.bbolt.pages import decode_branch
 from backstay.formats.bbolt.reader import MAX_DEPTH, Bucket, Database
-from backstay.runtime.quick_dataclass import dataclass
 
 type WriteLeaves = Callable[[PageWriter], list[PagePlace]]
 """Writes leaves with new items, and returns their places."""

@@ -5,13 +5,13 @@ Only the last leaf may take more items.
 """
 
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from itertools import accumulate, chain, islice
 
 from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.layout import Item
 from backstay.formats.bbolt.pages import Leaf
 from backstay.formats.bbolt.reader import Bucket, Database
-from backstay.runtime.quick_dataclass import dataclass
 
 _PIECE_BYTES = 1 << 20
 _LEAVES_AT_ONCE = 512

@@ -32,9 +32,7 @@ A meta page is valid iff magic, version and checksum are right; the valid one wi
 
 import mmap
 import struct
-from dataclasses import replace
-
-from backstay.runtime.quick_dataclass import dataclass
+from dataclasses import dataclass, replace
 
 Buffer = bytes | mmap.mmap
 """A whole file. Slices of either type are `bytes`; a mapping loads only the pages that are read."""

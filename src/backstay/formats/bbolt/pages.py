@@ -3,12 +3,12 @@
 No function reads outside its page; it raises `FormatError` with the absolute offset instead.
 """
 
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from backstay.errors import FormatError
 from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.layout import Buffer
-from backstay.runtime.quick_dataclass import dataclass
 
 
 class Elements(NamedTuple):

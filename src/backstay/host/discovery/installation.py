@@ -5,7 +5,7 @@ that was searched, so this process can open them.
 """
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
 from types import MappingProxyType
@@ -13,7 +13,6 @@ from types import MappingProxyType
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import Credentials
-from backstay.runtime.quick_dataclass import dataclass
 
 
 class InstallationKind(Enum):

@@ -7,13 +7,13 @@ host. The two paths often differ after a restore, because many guides restore to
 import posixpath
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import command_lines
 from backstay.host.discovery.installation import CONTROL_PLANE
 from backstay.host.interface import is_proxy
-from backstay.runtime.quick_dataclass import dataclass
 
 EMPTY = "the file is empty"
 _VERSION_IN_TAG = re.compile(r"v?(\d+\.\d+\.\d+)")

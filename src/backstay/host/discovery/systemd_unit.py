@@ -11,11 +11,10 @@ WorkingDirectory=, User=, Group=, LimitNOFILE=, StandardOutput= and Type=. It ex
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from backstay.host.discovery import command_lines, systemd_syntax
 from backstay.host.discovery.host_files import HostFiles, Presence
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.encoding import marked_encoding
 
 DIRECTORIES = (

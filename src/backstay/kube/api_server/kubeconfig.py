@@ -10,6 +10,7 @@ import binascii
 import os
 import reprlib
 from collections.abc import Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -19,7 +20,6 @@ from backstay.formats.go_yaml import load_yaml
 from backstay.https.proxies import named_proxy
 from backstay.kube.safe_access import text
 from backstay.runtime import file_status, machine
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.small_files import read_small
 
 _KUBEADM = "etc/kubernetes/admin.conf"

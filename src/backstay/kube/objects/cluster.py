@@ -7,7 +7,7 @@ resources come from its CustomResourceDefinitions, which are read once, and only
 import difflib
 import functools
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from backstay import errors
@@ -24,7 +24,6 @@ from backstay.kube.release import OLDEST, Release
 from backstay.kube.resources import Resource, Resources
 from backstay.kube.values import Head, Identity, JsonObject, KubernetesObject, Problem
 from backstay.runtime.closeable import Closing
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.sources.key_text import key_bytes, key_text
 from backstay.sources.prefilter import Sieve
 from backstay.sources.selection import Selection, seek_among

@@ -11,11 +11,10 @@ No value is read.
 import difflib
 from collections import Counter
 from collections.abc import Collection, Iterable
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from backstay.kube.key_counts import Sized, directories
 from backstay.kube.keys import Layout
-from backstay.runtime.quick_dataclass import dataclass
 
 _MOST_NAMED = 5
 

@@ -4,10 +4,10 @@ Minutes and hours are counted in UTC, days and weeks in the civil time of the zo
 those of the calendar. Two times are in the same bucket if `bucket` returns the same number for both.
 """
 
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
 
 from backstay.formats.durations import read_length
-from backstay.runtime.quick_dataclass import dataclass
 
 _SECONDS = {"m": 60, "h": 3600, "d": 86400, "w": 7 * 86400, "mo": 31 * 86400, "y": 366 * 86400}
 _MONDAY = datetime(1970, 1, 5, tzinfo=UTC)

@@ -6,10 +6,10 @@ push an old one out. A point is kept if any rule or count keeps it.
 """
 
 import re
+from dataclasses import dataclass
 from datetime import UTC, timedelta, tzinfo
 
 from backstay.policy.retention.periods import Period
-from backstay.runtime.quick_dataclass import dataclass
 
 DAY = timedelta(days=1)
 GRACE = DAY

@@ -13,6 +13,7 @@ No manifest names a batch, so the notes of a batch are signed. The signature als
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from backstay import errors
@@ -21,7 +22,6 @@ from backstay.crypto.signatures import SigningKey, read_document, sign_document
 from backstay.repository import object_names
 from backstay.repository.document_fields import FORMAT_1, Fields, open_document
 from backstay.repository.repository import Repository
-from backstay.runtime.quick_dataclass import dataclass
 
 _KIND = "archive"
 Pair = tuple[int, int]

@@ -11,12 +11,12 @@ later committer has read the sweep, and the sweep has taken every earlier commit
 deleted.
 """
 
+from dataclasses import dataclass
 from typing import Any
 
 from backstay.crypto.object_encryption import damaged
 from backstay.repository import object_names
 from backstay.repository.document_fields import Fields
-from backstay.runtime.quick_dataclass import dataclass
 
 LONGEST_REASON = 500
 BY_HAND = "0" * 64

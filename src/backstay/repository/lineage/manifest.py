@@ -9,7 +9,7 @@ import binascii
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import asdict, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from operator import attrgetter
 
@@ -40,7 +40,6 @@ from backstay.repository.lineage.references import parse_manifest, runs_in, slot
 from backstay.repository.points.merge import CompactionRule
 from backstay.repository.run.reader import Keys
 from backstay.repository.typed_fields import encode_fields
-from backstay.runtime.quick_dataclass import dataclass
 
 BACKUP = "backup"
 _CLUSTER = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")

@@ -14,7 +14,7 @@ the policy to each point again, and proves each merged run.
 
 import hashlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from heapq import heappop, heappush
 from operator import attrgetter
@@ -22,7 +22,6 @@ from operator import attrgetter
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.repository.lineage.maintenance_changes import Expiry, Fade, Merge, Recall, Row, Sweep
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference, SlotReference
-from backstay.runtime.quick_dataclass import dataclass
 
 _NAME = attrgetter("name")
 

@@ -7,6 +7,7 @@ manifests share one object for it. Most lists also begin like the list before th
 
 import re
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 
@@ -15,7 +16,6 @@ from backstay.crypto.signatures import parse_object
 from backstay.errors import BackstayError
 from backstay.repository import object_names
 from backstay.repository.document_fields import Fields
-from backstay.runtime.quick_dataclass import dataclass
 
 _KINDS = {kind.label: kind for kind in ObjectClass if kind is not ObjectClass.MANIFEST}
 _USUAL_RUN = re.compile(

@@ -9,6 +9,7 @@ that opened all epochs.
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from backstay import errors
@@ -25,7 +26,6 @@ from backstay.repository.repository import Entropy, Repository
 from backstay.repository.run.reader import Keys
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.repository.trust.rewrap import epochs
-from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "proofs/"
 _NAME = re.compile(r"proofs/[0-9]{8}/[0-9a-f]{16}")

@@ -9,6 +9,7 @@ are ignored.
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 
 from backstay import errors
@@ -19,7 +20,6 @@ from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
-from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "tags/"
 EXTRA_TAG = "extra-backup"

@@ -13,7 +13,7 @@ import contextlib
 import hashlib
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
 from backstay import errors
@@ -21,7 +21,6 @@ from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Repository
-from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "turns/"
 _KEPT_CLAIMS = 8

@@ -8,6 +8,7 @@ content of a point, so it is public like the names of runs. Facts are ignored un
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from backstay.crypto.signatures import SigningKey, sign_document
@@ -16,7 +17,6 @@ from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
-from backstay.runtime.quick_dataclass import dataclass
 
 LEVELS = ("listed", "intact", "authentic", "coherent", "rebuilt", "drilled")
 """The levels of verification, from lowest to highest. Each level includes all lower levels."""

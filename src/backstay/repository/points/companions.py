@@ -13,7 +13,7 @@ import hashlib
 import json
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from backstay import errors
 from backstay.crypto.key_slots import AgeIdentity
@@ -25,7 +25,6 @@ from backstay.repository.document_fields import Fields
 from backstay.repository.lineage.manifest import RunReference
 from backstay.repository.points.reader import PointReader
 from backstay.repository.records import BucketElement
-from backstay.runtime.quick_dataclass import dataclass
 
 LARGEST_FILE = 16 << 20
 """The most bytes of one companion. Certificates, manifests and tokens are never larger."""

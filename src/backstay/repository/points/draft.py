@@ -1,7 +1,7 @@
 """The types for making a point: its facts, its writer, its place in a lineage, and the committed point."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 
@@ -14,7 +14,6 @@ from backstay.repository.points.companions import CompanionsDraft
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Entropy
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress
 
 

@@ -6,6 +6,7 @@ the merged run is equivalent to the original runs.
 """
 
 from collections.abc import Collection
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from backstay.crypto.object_encryption import EpochId, EpochKey
@@ -19,7 +20,6 @@ from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import epoch_of_run
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Repository
-from backstay.runtime.quick_dataclass import dataclass
 
 
 @dataclass(frozen=True, slots=True)

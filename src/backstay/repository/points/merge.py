@@ -11,11 +11,11 @@ belong to two histories. This is always an error.
 
 import heapq
 from collections.abc import Iterable, Iterator, Set
+from dataclasses import dataclass
 
 from backstay import errors
 from backstay.formats import mvcc, schema
 from backstay.repository.records import BucketElement, StoredRecord
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import Revision
 
 

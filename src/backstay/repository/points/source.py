@@ -9,12 +9,11 @@ import hashlib
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from backstay.formats import hashkv, mvcc
 from backstay.repository.records import DigestSum, Element
-from backstay.runtime.quick_dataclass import dataclass
 
 NEWEST, PUT, DOOMED = 1, 2, 4
 _NOT_NEWEST = ~NEWEST & 0xFF

@@ -13,7 +13,7 @@ import sys
 from array import array
 from bisect import bisect_right
 from collections.abc import Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import BinaryIO, NamedTuple
 
@@ -25,7 +25,6 @@ from backstay.repository.compression import PackedError, open_packed, pack_piece
 from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.manifest import RunReference
 from backstay.repository.points.source import RecordIndex
-from backstay.runtime.quick_dataclass import dataclass
 
 _LABELS = {kind.label: kind for kind in ObjectClass}
 _MOST_RECORDS = (8 << 30) // 32

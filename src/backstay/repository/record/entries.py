@@ -1,5 +1,6 @@
 """The entries of the record. They have times, names of hosts and repositories, ids and codes, but no key or value of etcd."""
 
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
 from typing import Any, NamedTuple
@@ -7,7 +8,6 @@ from typing import Any, NamedTuple
 from backstay.crypto.object_encryption import damaged
 from backstay.repository.document_fields import LONGEST_DURATION, Fields
 from backstay.repository.typed_fields import decode_fields, encode_fields
-from backstay.runtime.quick_dataclass import dataclass
 
 OK = "ok"
 """The result of anything that has succeeded."""

@@ -15,6 +15,7 @@ import json
 import logging
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, NamedTuple
 
@@ -27,7 +28,6 @@ from backstay.repository.lineage.catalogue import DAMAGE
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.record.entries import Entry, Kind, decode_entry, encode_entry
 from backstay.repository.repository import Repository
-from backstay.runtime.quick_dataclass import dataclass
 
 _log = logging.getLogger(__name__)
 MERGED_AT_ONCE = 4

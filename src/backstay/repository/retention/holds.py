@@ -10,7 +10,7 @@ is random, so nobody can block a release by taking its name.
 
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -24,7 +24,6 @@ from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Entropy, Repository
-from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "holds/"
 LONGEST_REASON = 500

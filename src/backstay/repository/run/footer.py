@@ -1,6 +1,7 @@
 """The last frame of a run: a summary and the index of frames, as compressed JSON (docs/formats/repository.md, 5)."""
 
 import json
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from backstay.crypto.object_encryption import ObjectClass, damaged
@@ -8,7 +9,6 @@ from backstay.crypto.signatures import parse_object
 from backstay.repository import object_names
 from backstay.repository.compression import LARGEST_CONTENT, pack, unpack
 from backstay.repository.document_fields import Fields
-from backstay.runtime.quick_dataclass import dataclass
 
 _MOST = 1 << 32
 _DIGEST = "([0-9a-f]{64})?"

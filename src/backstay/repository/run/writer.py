@@ -9,6 +9,7 @@ import hashlib
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from types import TracebackType
@@ -22,7 +23,6 @@ from backstay.repository.compression import BASE_LEVEL, LEVEL, pack
 from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.run.footer import Footer, FrameIndex, encode_footer
 from backstay.repository.run.rows import encode_entries, encode_rows
-from backstay.runtime.quick_dataclass import dataclass
 
 FRAME_BYTES = 1 << 20
 """The approximate number of bytes of keys and values in one frame."""

@@ -13,7 +13,7 @@ of the repository.
 import hashlib
 import re
 from collections.abc import Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
 
@@ -38,7 +38,6 @@ from backstay.repository.document_fields import (
     open_document,
     time_text,
 )
-from backstay.runtime.quick_dataclass import dataclass
 
 _ROOT_SIGNATURE = "root_signature"
 _LONGEST_LABEL = 100

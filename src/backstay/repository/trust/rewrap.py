@@ -11,6 +11,7 @@ open earlier copies of the repository. They cannot open backups of the next epoc
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from datetime import datetime
 
 from backstay import errors
@@ -24,7 +25,6 @@ from backstay.repository.losses import Losses
 from backstay.repository.notes.write_offs import put_write_off
 from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.trust.documents import TrustedRecipient
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.plural import counted
 

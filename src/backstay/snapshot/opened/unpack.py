@@ -7,14 +7,13 @@ size has a limit, because a small compressed file can unpack to any size.
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import IO, Any, BinaryIO, cast
 
 from backstay import errors
 from backstay.durable import scratch_place, translated
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import AGE, ARCHIVES, GPG, HEAD_BYTES, packing
 from backstay.telemetry import Progress, SilentProgress

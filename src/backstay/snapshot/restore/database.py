@@ -6,6 +6,7 @@
 import contextlib
 import mmap
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
@@ -16,7 +17,6 @@ from backstay.errors.findings import Severity
 from backstay.formats import schema
 from backstay.formats.bbolt import build, extend, layout, open_database
 from backstay.formats.hashkv import CURRENT_RULE
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.inspect import inspect_database
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore.members import NewCluster

@@ -3,10 +3,10 @@
 import heapq
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 
 from backstay.formats import mvcc
 from backstay.formats.schema import Lease
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
 
 MISSING_LEASE_SECONDS = 3600

@@ -6,12 +6,12 @@ DNS: two URLs are equal only if their texts are equal.
 
 import re
 from collections.abc import Sequence
+from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from backstay import errors
 from backstay.formats import membership
 from backstay.formats.membership import ConfState, Member
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import ClusterId, MemberId
 
 DEFAULT_NAME = "default"

@@ -5,13 +5,13 @@ module also writes all sentences that users read before a restore.
 """
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import fragment
 from backstay.formats import mvcc
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.consistency import SALVAGED
 from backstay.snapshot.inspect import Trailer
 from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT

@@ -6,7 +6,7 @@ any damage, and users would notice the loss only weeks later.
 """
 
 from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from types import TracebackType
 from typing import Protocol
@@ -19,7 +19,6 @@ from backstay.formats.hashkv import RecordPage, user_key
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, OBJECT_PREFIXES
 from backstay.formats.membership import Member
 from backstay.runtime import file_status
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.hash import BackgroundDigest
 from backstay.snapshot.inspect import Trailer, inspect

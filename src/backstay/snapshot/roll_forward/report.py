@@ -1,8 +1,8 @@
 """What rolling forward adds to a backup, and where and why it ends."""
 
+from dataclasses import dataclass
 from enum import Enum
 
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
 from backstay.text.values import Revision
 

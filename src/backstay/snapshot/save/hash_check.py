@@ -12,6 +12,7 @@ Two hashes can be compared only at the same revision *and* the same compact revi
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
+from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING
 
@@ -20,7 +21,6 @@ from backstay.errors import BackstayError
 from backstay.formats import hashkv
 from backstay.formats.hashkv import HashRule
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.runtime.wait import poll
 from backstay.text.values import MemberId, Revision, hex_id
 

@@ -7,7 +7,7 @@ The command line and jobs use this module. It changes nothing in the cluster, an
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from backstay.errors import BackstayError
 from backstay.etcd import Client
@@ -15,7 +15,6 @@ from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.health import EndpointHealth, choose_snapshot_member, health_of
 from backstay.etcd.messages.results import MemberStatus
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.save.hash_check import HashSource, answers_only_of
 from backstay.snapshot.save.save import SnapshotSource
 from backstay.text.values import MemberId

@@ -4,10 +4,10 @@ k3s, RKE2 and OpenShift can restore only from snapshot files. If their etcd does
 from its data directory.
 """
 
+from dataclasses import dataclass
 from pathlib import Path
 
 from backstay.durable import Disk, durable_file, translated
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.save.target import check_target, refuse_newer

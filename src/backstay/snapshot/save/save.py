@@ -5,7 +5,7 @@ The stream, the hashes of members, the disk and the clock are parameters, so tha
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -20,7 +20,6 @@ from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.formats.hashkv import HashKV
 from backstay.runtime.clock import Clock, SystemClock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.hash_history import HashHistoryFile
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.save.hash_check import Comparison, HashSource, refusal_of

@@ -7,12 +7,12 @@ the data. Chunks are collected in batches. A thread hashes each batch while the 
 import hashlib
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.durable import DurableFile
 from backstay.errors import BackstayError
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress
 from backstay.text.values import size_text
 

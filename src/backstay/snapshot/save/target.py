@@ -5,6 +5,7 @@ the disk after the check, so writing can still fail.
 """
 
 import os
+from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
@@ -14,7 +15,6 @@ from backstay.durable.free_space import FreeBytes
 from backstay.errors import BackstayError
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import lacks_its_log, open_file
 from backstay.snapshot.opened.file_type import HEAD_BYTES, is_database
 from backstay.text.values import Revision

@@ -7,6 +7,7 @@ the findings, and the members that could not be compared. The members compute th
 import dataclasses
 import functools
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
@@ -14,7 +15,6 @@ from backstay.errors import FormatError, findings
 from backstay.errors.findings import Finding, Severity
 from backstay.formats.hashkv import CURRENT_RULE, HashRule
 from backstay.runtime.clock import Clock
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import consistency
 from backstay.snapshot.hash import hash_kv_at
 from backstay.snapshot.inspect import Inspection, Trailer, inspect

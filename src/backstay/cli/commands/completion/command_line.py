@@ -4,6 +4,7 @@ Its words come from the shell's variable and not from click, which does not pars
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,7 +12,6 @@ import click
 from click.shell_completion import split_arg_string
 
 from backstay.cli.grammar import TypedOption, arguments_of, options_by_name, read_words
-from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
     from backstay.config.model import Configuration

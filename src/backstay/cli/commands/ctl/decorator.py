@@ -12,7 +12,7 @@ keep etcd's answers as protobuf messages, because the formats `json` and `protob
 import contextlib
 import sys
 from collections.abc import Callable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, NoReturn
 
 import click
@@ -46,7 +46,6 @@ from backstay.etcd.messages.watch import WatchCompacted
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import TRUE_WORDS, ConnectionSettings
-from backstay.runtime.quick_dataclass import dataclass
 
 BAD_CONNECTION, INVALID_INPUT, BAD_FEATURE, INTERRUPTED, BAD_ARGUMENTS = 2, 3, 4, 5, 128
 """etcdctl's exit statuses other than 0 and 1."""

@@ -7,10 +7,9 @@ sorting. Until then, the texts of the rows are kept, but not the objects. A shor
 import itertools
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
-
-from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
     from backstay.kube.printers.tables import Row

@@ -7,6 +7,7 @@ for part in output.text(groups, objects, question): ...
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING
 
@@ -15,7 +16,6 @@ from backstay.cli.commands.kube.external_sort import Listing, SortKey
 from backstay.cli.commands.kube.output_formats import Form, form_option, text_of
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import given_time
-from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects

@@ -3,11 +3,11 @@
 @choice_options                       -> choice: Choice
 """
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.cli.options.option_groups import CommandBody, Family, attach
-from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
     from backstay.kube.printers.selectors import Selectors

@@ -5,6 +5,7 @@ directory.directory_options("DIR/")  the argument for `plan_restore`; None for a
 """
 
 import functools
+from dataclasses import dataclass
 from pathlib import Path
 
 import click
@@ -14,7 +15,6 @@ from backstay.backups.restore.restore import DataDirOptions, is_directory_target
 from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.errors.suggest import fragment
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.restore import Changes, LeaseTreatment, members
 from backstay.snapshot.restore.targets import all_targets, own_target
 

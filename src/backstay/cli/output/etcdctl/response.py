@@ -4,6 +4,7 @@ If the function of a format is None, etcdctl does not support this format for th
 """
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from google.protobuf.message import Message
 
@@ -14,7 +15,6 @@ from backstay.cli.output.etcdctl.golang import quoted, text_of
 from backstay.cli.output.json_yaml import etcd_json
 from backstay.etcd.pb import kv_pb2 as kv
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import hex_id
 
 Draw = Callable[[], str]
