@@ -7,8 +7,8 @@
 * No f-string puts a value into a command that people copy: `backstay.errors.suggest` quotes it.
 * The product asks `runtime/file_status.py` whether a file exists: `Path.exists` and its like answer "no" for an I/O error too.
 * A function, class or method of the product that nothing in the product names is refused: use it, or remove it.
-* No two modules of the product import each other, directly or through others, in Python or in Rust. An import inside a function or
-  below `if TYPE_CHECKING` counts: it only hides the circle.
+* No two modules of the product import each other, directly or through others, in Python or in Rust. A lazy import
+  counts too, because it only hides the cycle.
 
 A line that must break the second rule, because it is about such a place, carries the words `house: allow-path`; one with a
 command that nobody copies carries `house: allow-command`. A definition that

@@ -14,6 +14,9 @@ from types import FrameType
 from typing import NoReturn
 
 from backstay.runtime.signals import raise_interruption
+lazy from backstay.cli import app
+lazy from backstay.durable.temporary import remove_own
+lazy from backstay.lab.isolation import fence
 
 _BEGIN_LABS = ("lab", "quiz", "demo")
 """These commands can start a new lab from the shell of another lab. They run without the fence of the other lab, because it would
@@ -44,12 +47,9 @@ def main(before: Sequence[str] = ()) -> NoReturn:
             signal.signal(number, raise_interruption)
     sys.unraisablehook = _repeat_interrupt
     if (directory := os.environ.get("BACKSTAY_LAB")) and " ".join(sys.argv[1:2]) not in _BEGIN_LABS:
-        from backstay.lab.isolation import fence
-
         fence.enable(directory)
     try:
-        from backstay.cli.app import run
-
+        run = app.run  # imports the command line
         gc.freeze()  # modules stay to the end; without these objects, a short command never has to search for cycles
         _leave(run([*before, *sys.argv[1:]]))
     except KeyboardInterrupt:  # during the imports, or after the command has ended
@@ -63,8 +63,6 @@ def _leave(status: int) -> NoReturn:
     Ctrl-C came during an import, and wait forever for an interrupted gRPC call.
     """
     if "backstay.durable.temporary" in sys.modules:  # most commands write no file, and need not load this module
-        from backstay.durable.temporary import remove_own
-
         remove_own()
     for stream in (sys.stdout, sys.stderr):
         with contextlib.suppress(OSError, ValueError):

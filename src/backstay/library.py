@@ -14,7 +14,7 @@ from collections.abc import Callable, ItemsView, Iterator, Mapping, Sequence, Va
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from backstay.kube.objects import Choice, Objects, Settings, open_objects
 from backstay.kube.release import Release
@@ -30,10 +30,9 @@ from backstay.runtime.closeable import Closing
 from backstay.sources import Selection, key_bytes, key_text
 from backstay.telemetry import SilentReporter
 from backstay.text.values import Revision
-
-if TYPE_CHECKING:
-    from backstay.kube.compare import ObjectChange
-    from backstay.sources.repository.saved_state import SavedState
+lazy from backstay.kube.compare import ObjectChange
+lazy from backstay.kube.compare.changes import changes
+lazy from backstay.sources.repository.saved_state import SavedState
 
 _EVERYTHING = Selection()
 _Path = str | Path
@@ -136,8 +135,6 @@ class Backup(Closing, Mapping[str, JsonObject]):
 
     def diff(self, newer: Backup) -> Iterator[ObjectChange]:
         """The objects that differ between this backup and `newer`, with the changed fields, sorted by key."""
-        from backstay.kube.compare.changes import changes
-
         return self._held(newer._held(changes(self._objects, newer._objects)))
 
     def close(self) -> None:

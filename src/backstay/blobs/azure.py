@@ -27,7 +27,7 @@ from backstay.blobs.interface import Answer
 from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
 from backstay.https.proxies import proxy_variables
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # these names exist only in type stubs
     from obstore.store import AzureConfig
 
 AZURE = ServiceCodes(

@@ -16,6 +16,7 @@ import re
 import sys
 from collections.abc import Callable, Collection
 from pathlib import Path
+lazy from importlib.util import find_spec
 
 from backstay import errors
 from backstay.blobs.endpoint import invalid
@@ -225,8 +226,6 @@ def _install(requirement: str) -> Command:
 
     Debian refuses `pip install` outside of a virtual environment. The .deb, the .rpm and the archive have no pip of their own.
     """
-    from importlib.util import find_spec
-
     prefix = Path(sys.prefix)
     if file_status.exists(prefix / "pipx_metadata.json"):
         inject = suggest(ROUTINE, "env PIPX_HOME={} pipx inject {} {}", prefix.parent.parent, prefix.name, requirement)

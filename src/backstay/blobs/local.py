@@ -47,6 +47,7 @@ from backstay.durable.pacing import freed_in_steps
 from backstay.durable.room import NOTE_BYTES, grant_room
 from backstay.runtime import file_status
 from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
+lazy from backstay.blobs.hints import missing_directory
 
 UNTIL = ".until-"
 _MODE = 0o600
@@ -215,8 +216,6 @@ class LocalStore:
         return self._root / check_name(name)
 
     def _missing_root(self) -> errors.BackstayError:
-        from backstay.blobs.hints import missing_directory
-
         return missing_directory(self._root)
 
     def _require_root(self) -> None:

@@ -23,7 +23,6 @@ from collections.abc import Callable, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from backstay import errors
@@ -33,10 +32,17 @@ from backstay.https.credential_variables import tidied
 from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry.redaction import register_variables
-
-if TYPE_CHECKING:
-    from backstay.blobs.object_store import ObjectBlobStore
-    from backstay.blobs.sftp.store import SftpStore
+lazy from backstay.blobs.hints import (
+    missing_driver,
+    refuse_arn,
+    refuse_other_syntax,
+    refuse_server_as_bucket,
+    unknown_parameter,
+    unknown_scheme,
+)
+lazy from backstay.blobs.local import LocalStore
+lazy from backstay.blobs.object_store import ObjectBlobStore
+lazy from backstay.blobs.sftp.store import SftpStore
 
 SCHEMES = ("file", "s3", "az", "gs", "sftp")
 USUAL_CREDENTIALS = {
@@ -97,15 +103,11 @@ def _without_secrets(text: str) -> str:
 
 def _parsed(text: str, has_foreign_names: bool = False) -> Location:
     if text.startswith(("arn:", "s3://arn:")):
-        from backstay.blobs.hints import refuse_arn
-
         refuse_arn(text)
     if not _URL.match(text):
         if not text or "\0" in text:
             raise invalid("the location is empty", f"name a directory or a storage {_IN_A_SCRIPT}")
         if ":" in text or text.startswith("\\\\"):
-            from backstay.blobs.hints import refuse_other_syntax
-
             refuse_other_syntax(text, _parsed)
         return Location("file", text)
     try:
@@ -114,8 +116,6 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
     except ValueError as problem:
         raise invalid(str(problem)) from problem
     if parts.scheme not in SCHEMES:
-        from backstay.blobs.hints import unknown_scheme
-
         raise unknown_scheme(text, parts.scheme, SCHEMES)
     if parts.password is not None:
         raise invalid(
@@ -127,8 +127,6 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
     path = unquote(parts.path)
     known: set[str] = _PARAMETERS.get(parts.scheme, set())
     if unknown := sorted(set(parameters) - known):
-        from backstay.blobs.hints import unknown_parameter
-
         raise unknown_parameter(unknown[0], parts.scheme, known)
     if parts.scheme == "file":
         if host not in ("", "localhost") or not path.startswith("/"):
@@ -142,8 +140,6 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
             raise invalid("the directory is missing: `sftp://host/srv/backups`")
         return Location("sftp", path, host, port, unquote(parts.username or ""), has_foreign_names=has_foreign_names)
     if parts.scheme == "s3" and "." in parts.netloc:
-        from backstay.blobs.hints import refuse_server_as_bucket
-
         refuse_server_as_bucket(text)
     if port is not None or parts.username is not None:
         container = _CONTAINERS[parts.scheme]
@@ -167,8 +163,6 @@ def open_store(location: str | Location, environment: Mapping[str, str]) -> Blob
     """
     where = parse_location(location) if isinstance(location, str) else location
     if where.scheme == "file":
-        from backstay.blobs.local import LocalStore
-
         return LocalStore(Path(where.path))
     drivers: Mapping[str, Callable[[Location, Mapping[str, str]], ObjectBlobStore | SftpStore]]
     drivers = {"s3": _open_s3, "az": _open_azure, "gs": _open_gcs, "sftp": _open_sftp}
@@ -185,8 +179,6 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
         from backstay.https.aws_credentials import AwsCredentials
         from backstay.https.proxies import proxy_variables
     except ImportError as problem:
-        from backstay.blobs.hints import missing_driver
-
         raise missing_driver("s3", "obstore", problem) from problem
     parameters = where.parameters
     credentials = AwsCredentials(environment, SystemClock(), region=parameters.get("region", ""))
@@ -243,8 +235,6 @@ def _open_azure(where: Location, environment: Mapping[str, str]) -> ObjectBlobSt
     try:
         from backstay.blobs.azure import AzureBlobStore, azure_options
     except ImportError as problem:
-        from backstay.blobs.hints import missing_driver
-
         raise missing_driver("az", "obstore", problem) from problem
     return AzureBlobStore(azure_options(where.host, where.path, where.parameters, environment))
 
@@ -253,8 +243,6 @@ def _open_gcs(where: Location, environment: Mapping[str, str]) -> ObjectBlobStor
     try:
         from backstay.blobs.gcs import GcsBlobStore, gcs_options
     except ImportError as problem:
-        from backstay.blobs.hints import missing_driver
-
         raise missing_driver("gs", "obstore", problem) from problem
     return GcsBlobStore(gcs_options(where.host, where.path, where.parameters, environment))
 
@@ -279,8 +267,6 @@ def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool
         from backstay.blobs.sftp.connection import SftpOptions
         from backstay.blobs.sftp.store import SftpStore
     except ImportError as problem:
-        from backstay.blobs.hints import missing_driver
-
         raise missing_driver("sftp", "asyncssh", problem) from problem
     user = where.user or environment.get("USER") or _account().pw_name
     home = machine.home(environment)

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from contextlib import AbstractContextManager
 from functools import partial
 from typing import Any
+lazy import shutil
 
 import click
 
@@ -43,8 +44,6 @@ def caller_shell(ctx: click.Context, config: str, state_directory: str) -> Shell
     if "SUDO_USER" not in environment or _INTERACTIVE.fullmatch(environment.get("SUDO_COMMAND", "")):
         is_service = os.geteuid() == 0 and "JOURNAL_STREAM" in environment
         return shell._replace(user="root") if is_service else shell._replace(owns_etcd=_owns_etcd(environment))
-
-    import shutil
 
     is_elsewhere = os.path.basename(sys.argv[0]) == "backstay" and not shutil.which("backstay", path=SUDO_PATH)
     return shell._replace(

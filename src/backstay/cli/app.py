@@ -10,6 +10,7 @@ import sys
 from collections.abc import Mapping, Sequence
 
 import click
+lazy from click.shell_completion import shell_complete
 
 import backstay
 from backstay.cli import command_groups, command_table, error_handler, exit_codes, overview
@@ -18,6 +19,11 @@ from backstay.cli.invocation import Invocation
 from backstay.cli.options import shared as options
 from backstay.cli.output.reporter import for_terminal
 from backstay.errors import ExitStatus, KeyNotFound, ObjectNotFound
+lazy from backstay.cli.hints import remarks
+lazy from backstay.cli.remote_session import serve_session
+lazy from backstay.remote.statefulset.lifetime import await_session
+lazy from backstay.runtime.clock import SystemClock
+lazy from backstay.telemetry.redaction import without_credentials
 
 NAME = "backstay"
 _DEBUG_VARIABLES = ("BACKSTAY_DEBUG", "ETCDCTL_DEBUG")
@@ -81,14 +87,9 @@ def _run(root: command_groups.LazyGroup, arguments: Sequence[str], invocation: I
         if COMPLETION_VARIABLE in environment:
             return _complete(root, environment[COMPLETION_VARIABLE], invocation)
         if list(arguments) == ["--await-session"]:
-            from backstay.remote.statefulset.lifetime import await_session
-            from backstay.runtime.clock import SystemClock
-
             await_session(SystemClock())
             return 0
         if list(arguments) == ["--remote-session"]:
-            from backstay.cli.remote_session import serve_session
-
             serve_session(invocation)
             return 0
         status = _invoke(root, list(arguments), invocation)
@@ -115,8 +116,6 @@ def _invoke(root: command_groups.LazyGroup, arguments: list[str], invocation: In
 
 
 def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocation) -> int:
-    from backstay.telemetry.redaction import without_credentials
-
     status = error_handler.exit_status(caught, invocation.command)
     if invocation.has_omissions and isinstance(caught, (KeyNotFound, ObjectNotFound)):
         status = ExitStatus.WARNINGS  # it may exist in the changes that could not be read
@@ -131,8 +130,6 @@ def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocat
         with_details="--debug" in arguments or any(map(invocation.environment.get, _DEBUG_VARIABLES)),
     )
     if not as_json and not isinstance(caught, error_handler.EtcdctlFailure):
-        from backstay.cli.hints import remarks
-
         kind = error_handler.describe(caught).kind
         text = "\n".join((text, *(f"  note: {remark}" for remark in remarks(invocation.environment, kind))))
     text = without_credentials(text)
@@ -146,8 +143,6 @@ def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocat
 
 
 def _complete(root: command_groups.LazyGroup, instruction: str, invocation: Invocation) -> int:
-    from click.shell_completion import shell_complete
-
     try:
         return shell_complete(root, {"obj": invocation}, NAME, COMPLETION_VARIABLE, instruction)
     except Exception, KeyboardInterrupt:  # any error: a message would appear inside the line that the user types

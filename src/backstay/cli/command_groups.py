@@ -38,6 +38,11 @@ from backstay.cli.options import option_groups
 from backstay.cli.options.option_groups import CommandBody
 from backstay.cli.output.reporter import LogFormat, Reporting
 from backstay.errors.known_values import typed_in
+lazy from backstay.cli.commands.completion.names import offer_names
+lazy from backstay.cli.hints import explain_source, extra_argument, unknown_command, unknown_option
+lazy from backstay.cli.key_question import ask_for_standard_input, with_typed_key
+lazy from backstay.cli.options.time_zone import require_zones
+lazy from backstay.runtime.memory import raise_oom_score
 
 CONTEXT_SETTINGS: Mapping[str, Any] = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 HELP = "help"
@@ -96,8 +101,6 @@ class Command(click.Command):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if ctx.resilient_parsing:  # the shell completes a word
-            from backstay.cli.commands.completion.names import offer_names
-
             offer_names(self)
         try:
             options = options_by_name(self.get_params(ctx))
@@ -109,8 +112,6 @@ class Command(click.Command):
             return super().parse_args(ctx, for_click(words))
         except click.UsageError as problem:
             problem.ctx = problem.ctx or ctx  # click does not name the command if an option has no value
-            from backstay.cli.hints import extra_argument, unknown_option
-
             if isinstance(problem, click.NoSuchOption):
                 raise unknown_option(problem, self) from None
             raise extra_argument(problem, self) from None
@@ -133,13 +134,9 @@ class Command(click.Command):
         for warning in overridden(words):  # also with --quiet: a script may lose a cluster so
             Reporting(log_format=LogFormat.JSON if _wants_json(ctx) else LogFormat.TEXT).warn(warning)
         if ctx.params.get("identity") or ctx.params.get("root_key"):
-            from backstay.cli.key_question import ask_for_standard_input
-
             ask_for_standard_input(ctx.params)
         with keeping_options(ctx):
             if any(_MAY_BE_TIME.search(str(word)) for word in words):
-                from backstay.cli.options.time_zone import require_zones
-
                 require_zones(ctx, words, self.writes)
             return self._run(ctx)
 
@@ -150,9 +147,6 @@ class Command(click.Command):
             with naming_subjects(ctx):
                 return super().invoke(ctx)
         except errors.BackstayError as problem:
-            from backstay.cli.hints import explain_source
-            from backstay.cli.key_question import with_typed_key
-
             if options := with_typed_key(problem, ctx.meta[option_groups.TYPED]):
                 ctx.params = options
                 return self._run(ctx)
@@ -297,14 +291,10 @@ class LazyGroup(click.Group):
         if command is None:
             if ctx.resilient_parsing:
                 return None, None, args[1:]
-            from backstay.cli.hints import unknown_command
-
             raise unknown_command(ctx, name, self.below())
         if (invocation := ctx.find_object(Invocation)) is not None:
             invocation.command = command
         if not self.path and name in _KILLED_BEFORE_ETCD:
-            from backstay.runtime.memory import raise_oom_score
-
             raise_oom_score()
         return name, command, args[1:]
 
@@ -316,8 +306,6 @@ class LazyGroup(click.Group):
         try:
             return super().parse_args(ctx, [*for_click(_note_words(ctx, own)), *rest])
         except click.NoSuchOption as problem:
-            from backstay.cli.hints import unknown_option
-
             reading = next(readings(self, ctx, args), None)
             raise unknown_option(problem, reading.command if reading is not None else None) from None
 

@@ -6,14 +6,14 @@ import sys
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import backstay
 from backstay.durable.state_directory import StateDirectory
 from backstay.telemetry.details import details_log
-
-if TYPE_CHECKING:
-    from backstay.telemetry.log_handlers import BoundedFileHandler
+lazy from backstay.cli.output.line_wrap import fitted, paragraph
+lazy from backstay.cli.output.tables import printable
+lazy from backstay.telemetry.log_handlers import BoundedFileHandler, RedactingFormatter
+lazy from backstay.telemetry.redaction import redact, register_variables
 
 _log = logging.getLogger(__name__)
 _package_log = logging.getLogger("backstay")
@@ -49,8 +49,6 @@ class DiagnosticLog:
         self._verbosity = verbosity
         if not verbosity:
             return
-        from backstay.telemetry.log_handlers import RedactingFormatter
-
         handler = logging.StreamHandler(sys.stderr)
         if verbosity == 1 and not as_json:
             handler.setFormatter(_DetailFormatter())
@@ -65,8 +63,6 @@ class DiagnosticLog:
         """From now on, also write to `log/NAME.log` in `state_directory`. A command has one file: later calls do nothing."""
         if self._file is not None:
             return
-        from backstay.telemetry.log_handlers import BoundedFileHandler
-
         directory = StateDirectory(state_directory.absolute()).logs
         with contextlib.suppress(OSError):  # the command must also work without its log
             state_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -83,8 +79,6 @@ class DiagnosticLog:
         self._cleanup.close()
 
     def _attach(self, handler: logging.Handler, level: int) -> None:
-        from backstay.telemetry.redaction import register_variables
-
         register_variables(self._environment)
         handler.setLevel(level)
         self._cleanup.callback(_package_log.setLevel, _package_log.level)
@@ -97,10 +91,6 @@ class _DetailFormatter(logging.Formatter):
     """Formats a detail as its sentence alone, without secrets."""
 
     def format(self, record: logging.LogRecord) -> str:
-        from backstay.cli.output.line_wrap import fitted, paragraph
-        from backstay.cli.output.tables import printable
-        from backstay.telemetry.redaction import redact
-
         with fitted(sys.stderr, {}):
             return paragraph(printable(redact(record.getMessage())), indent="    ")
 

@@ -17,6 +17,11 @@ from backstay import errors
 from backstay.cli.grammar import TypedOption, UnknownOption, arguments_of, options_by_name, read_words
 from backstay.cli.invocation import Invocation
 from backstay.errors.suggest import OWN, suggest
+lazy from backstay.cli.commands.ctl.command_table import command
+lazy from backstay.cli.options.backup_arguments import is_type
+lazy from backstay.repository.object_names import DESCRIPTION
+lazy from backstay.resolve.repository_names import look_up
+lazy from backstay.sources.open import LIVE
 
 WITHOUT_CTL = "backstay.without_ctl"
 """The key in `click.Context.meta` which says that the user has left out the word `ctl`."""
@@ -42,16 +47,12 @@ def hint_for_missing_key(key: str) -> str:
     """What to tell a user of kubectl who has typed `backstay get pods`; empty for any other call of `ctl get`."""
     if not click.get_current_context().meta.get(WITHOUT_CTL):
         return ""
-    from backstay.cli.options.backup_arguments import is_type
-
     if not is_type(key):
         return ""
     return f"etcd has no key `{key}`; for Kubernetes objects, run `{suggest(OWN, 'backstay kube get live {}', key)}`"
 
 
 def _ctl() -> click.Group:
-    from backstay.cli.commands.ctl.command_table import command
-
     return command
 
 
@@ -66,10 +67,6 @@ def _arguments(command: click.Command, words: Sequence[str]) -> list[str] | None
 
 def _is_source(ctx: click.Context, word: str) -> bool:
     """Whether `word` names something with keys. An ordinary directory does not: `/` is the most common prefix."""
-    from backstay.repository.object_names import DESCRIPTION
-    from backstay.resolve.repository_names import look_up
-    from backstay.sources.open import LIVE
-
     location = word.partition("@")[0]
     if location == LIVE or "://" in word or os.path.isfile(word):
         return True

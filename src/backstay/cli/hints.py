@@ -16,6 +16,11 @@ from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import given_flags
 from backstay.errors.suggest import Command, advice, fragment
 from backstay.runtime import file_status
+lazy from backstay.cli.options.backup_arguments import GUESSED_TYPE, is_type
+lazy from backstay.config.problems import nearest
+lazy from backstay.resolve.default_repository import configured_repositories
+lazy from backstay.resolve.host_root import host_root
+lazy from backstay.resolve.saved_credentials import CREDENTIALS, with_saved_variables
 
 _SIMILARITY = 0.7
 """The lowest similarity that is treated as a typo. With click's default, `--schedule` would be a misspelling of `--help`."""
@@ -109,21 +114,14 @@ def extra_argument(problem: click.UsageError, command: click.Command) -> click.U
 
 def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Sequence[Word]) -> None:
     """Add a hint if a SOURCE that was not found is a misspelled repository, or the type that users of kubectl write first."""
-    if problem.kind is errors.RESOURCE_UNKNOWN:
-        from backstay.cli.options.backup_arguments import GUESSED_TYPE
-
-        if word := ctx.meta.get(GUESSED_TYPE):
-            problem.next_step = advice(
-                "{}\n`{}` was taken for a type, because no file and no repository has that name",
-                problem.next_step,
-                word,
-            )
+    if problem.kind is errors.RESOURCE_UNKNOWN and (word := ctx.meta.get(GUESSED_TYPE)):
+        problem.next_step = advice(
+            "{}\n`{}` was taken for a type, because no file and no repository has that name",
+            problem.next_step,
+            word,
+        )
     if problem.kind is not errors.SOURCE_NOT_FOUND or not re.fullmatch(r"[a-z][\w-]*", problem.where):
         return
-    from backstay.cli.options.backup_arguments import is_type
-    from backstay.config.problems import nearest
-    from backstay.resolve.default_repository import configured_repositories
-
     environment = (ctx.find_object(Invocation) or Invocation()).environment
     try:
         names = [named.entry.name for named in configured_repositories(value_of("--config", words) or "", environment)]
@@ -143,9 +141,6 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
 
 def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
     """The saved files that have a credential of the refused kind. A storage names the origin in its own error."""
-    from backstay.resolve.host_root import host_root
-    from backstay.resolve.saved_credentials import CREDENTIALS, with_saved_variables
-
     is_of_etcd = kind is errors.AUTHENTICATION_FAILED
     names = ("BACKSTAY_PASSWORD",) if is_of_etcd else (*CREDENTIALS["vault-transit"], "AWS_SECRET_ACCESS_KEY")
     for file in sorted(file_status.glob(host_root(environment) / "etc/backstay", "*.env")):

@@ -5,6 +5,8 @@ import re
 from collections.abc import Mapping
 
 from backstay import errors
+lazy from backstay.cli.options.backup_arguments import is_type
+lazy from backstay.resolve.default_repository import configured_repositories, default_repository, name_as_source
 
 _BEFORE_TYPE = frozenset(
     ("kube dump", "kube export", "kube get", "kube history", "kube restore", "kube search", "kube trace")
@@ -32,8 +34,6 @@ def without_repository(environment: Mapping[str, str], config: str, command: str
 
 
 def _is_implied(name: str, command: str, config: str, environment: Mapping[str, str]) -> bool:
-    from backstay.resolve.default_repository import configured_repositories, default_repository, name_as_source
-
     try:
         repositories = configured_repositories(config, environment)
         default = default_repository(repositories, "") if repositories else None
@@ -46,6 +46,4 @@ def _is_implied(name: str, command: str, config: str, environment: Mapping[str, 
 
 def _may_come_first(word: str, command: str) -> bool:
     """Whether `command` would not take `word` for the repository."""
-    from backstay.cli.options.backup_arguments import is_type
-
     return word.startswith("-") or (command in _BEFORE_TYPE and is_type(word) and not os.path.lexists(word))

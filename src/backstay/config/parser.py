@@ -20,6 +20,7 @@ from backstay.config.toml_lines import lines_of_keys
 from backstay.policy.tiers import BUILT_IN
 from backstay.text.encoding import decode_text, line_at
 from backstay.text.plural import counted
+lazy from backstay.config.hints import syntax_mistake
 
 LARGEST_FILE = 256 * 1024
 LONGEST_LINE = 2048
@@ -99,8 +100,6 @@ def read(content: bytes) -> Reading:
     except RecursionError:
         return _unreadable(1, "its values are nested too deeply", f"see {PAGE}")
     except ValueError as problem:
-        from backstay.config.hints import syntax_mistake
-
         return _unreadable(*syntax_mistake(text, str(problem)))
     reader = DocumentReader(lines)
     configuration = reader.configuration(document)

@@ -19,6 +19,7 @@ from backstay.config.settings import Reader, Setting, settings_of
 from backstay.config.tiers import TIER_SETTINGS, Contradiction, required_keys, tier_of
 from backstay.config.toml_lines import line_of
 from backstay.policy.tiers import BUILT_IN, Tier
+lazy from backstay.config.hints import instead_of
 
 HOST_SETTINGS = settings_of(Configuration)
 """The settings above all tables."""
@@ -222,8 +223,6 @@ class DocumentReader:
         meant: set[str] = set()
         for key in table:
             if key not in known:
-                from backstay.config.hints import instead_of
-
                 instead = instead_of(path, key, _KEYS)
                 meant.add(instead.meant)
                 self.note((*path, key), Wrong("unknown key", one_of(known), instead.hint))

@@ -13,6 +13,7 @@ from typing import Any, BinaryIO
 from backstay import errors
 from backstay.crypto.recipients import gpg_environment
 from backstay.errors.suggest import ROUTINE, suggest
+lazy from backstay.crypto.pyrage_import import pyrage
 
 _CHUNK_BYTES = 1 << 20
 _WITHOUT_KEY = ("no matching keys", "no secret key", "pinentry", "no passphrase")
@@ -21,8 +22,6 @@ _WITHOUT_KEY = ("no matching keys", "no secret key", "pinentry", "no passphrase"
 
 def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], where: str) -> None:
     """Decrypt the age file `source` to `target`. Raises `DECRYPTION_FAILED`, and passes on errors of `target`."""
-    from backstay.crypto.pyrage_import import pyrage
-
     if not identities:
         raise errors.DECRYPTION_FAILED.error(
             "the file is encrypted with age, and you named no identity (secret key) to decrypt it",

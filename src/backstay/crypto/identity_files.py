@@ -7,9 +7,14 @@ AGE-SECRET-KEY-1...                     as age-keygen writes it, also with comme
 from collections.abc import Sequence
 from typing import Any
 
+lazy from cryptography.exceptions import UnsupportedAlgorithm
+lazy from cryptography.hazmat.primitives import serialization
+lazy from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
 from backstay import errors
 from backstay.crypto.pasted_keys import AGE_IDENTITY, AGE_LETTERS, SIGNING_KEY, age_identities_in, ssh_key_in
 from backstay.errors.suggest import advice
+lazy from backstay.crypto.pyrage_import import pyrage
 
 _AGE_FILE = ("age-encryption.org/v1", "-----BEGIN AGE ENCRYPTED FILE-----")
 _PUBLIC = ("age1", "ssh-")
@@ -22,8 +27,6 @@ _BY_HAND = "decrypt the backup with `age -d -i IDENTITY`, and specify the decryp
 
 def read_age_identities(texts: Sequence[tuple[str, str]]) -> list[Any]:
     """The identities in files, given as (name, content). Raises `IDENTITY_INVALID`."""
-    from backstay.crypto.pyrage_import import pyrage
-
     found: list[Any] = []
     for where, text in texts:
         if key := ssh_key_in(text):
@@ -91,16 +94,10 @@ def _lines(text: str) -> list[str]:
 
 
 def _ssh_identity(content: bytes, where: str) -> Any:
-    from backstay.crypto.pyrage_import import pyrage
-
     try:
         return pyrage.ssh.Identity.from_buffer(content)
     except pyrage.IdentityError as problem:
         why = str(problem)
-    from cryptography.exceptions import UnsupportedAlgorithm
-    from cryptography.hazmat.primitives import serialization
-    from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-
     try:
         key = serialization.load_pem_private_key(content, None)
         written = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())

@@ -21,6 +21,7 @@ from backstay.crypto import bech32
 from backstay.crypto.identity_files import mistyped, no_identity
 from backstay.crypto.object_encryption import EpochId, EpochKey
 from backstay.crypto.pasted_keys import age_identities_in
+lazy from backstay.crypto.pyrage_import import pyrage
 
 AGE = "age"
 SALT_SIZE = 16
@@ -94,13 +95,9 @@ class AgeRecipient:
 
     def wrap(self, secret: bytes, context: SlotContext) -> bytes:
         """The slot, which is an age file."""
-        from backstay.crypto.pyrage_import import pyrage
-
         return bytes(pyrage.encrypt(secret, [self._key()]))
 
     def _key(self) -> Any:
-        from backstay.crypto.pyrage_import import pyrage
-
         try:
             return pyrage.x25519.Recipient.from_str(self.public)
         except pyrage.RecipientError as problem:
@@ -128,16 +125,12 @@ class AgeIdentity:
 
     def decrypt(self, sealed: bytes) -> bytes | None:
         """The content of an age file; None if it is for another recipient or is damaged."""
-        from backstay.crypto.pyrage_import import pyrage
-
         try:
             return bytes(pyrage.decrypt(sealed, [self._key()]))
         except pyrage.DecryptError:
             return None
 
     def _key(self) -> Any:
-        from backstay.crypto.pyrage_import import pyrage
-
         try:
             return pyrage.x25519.Identity.from_str(self.secret)
         except pyrage.IdentityError:

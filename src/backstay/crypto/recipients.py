@@ -21,6 +21,7 @@ from typing import Any, BinaryIO, Protocol
 from backstay import errors
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.runtime.child_processes import environment_for
+lazy from backstay.crypto.pyrage_import import pyrage
 
 _CHUNK_BYTES = 1 << 20
 _AGE = re.compile(r"age1[a-z0-9]*|AGE1[A-Z0-9]*")
@@ -101,8 +102,6 @@ class AgeRecipients:
         return self.texts
 
     def encrypt(self, source: Readable, target: BinaryIO) -> None:
-        from backstay.crypto.pyrage_import import pyrage
-
         noted = _ErrorKeeper(source, target)
         try:
             pyrage.encrypt_io(noted, noted, list(self.keys))
@@ -113,8 +112,6 @@ class AgeRecipients:
 
     def encrypt_bytes(self, content: bytes) -> bytes:
         """Encrypt a small content to an age file. Raises `ENCRYPTION_FAILED`."""
-        from backstay.crypto.pyrage_import import pyrage
-
         try:
             return bytes(pyrage.encrypt(content, list(self.keys)))
         except pyrage.EncryptError as problem:
@@ -202,8 +199,6 @@ def _copy_output(process: subprocess.Popen[bytes], target: BinaryIO) -> None:
 
 
 def _age_recipient(text: str) -> Any:
-    from backstay.crypto.pyrage_import import pyrage
-
     kind = pyrage.ssh if text.startswith(_SSH) else pyrage.x25519
     try:
         return kind.Recipient.from_str(text)

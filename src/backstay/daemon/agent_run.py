@@ -6,7 +6,6 @@ from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.alerts import read_etcd_health, sent_alerts
@@ -58,9 +57,8 @@ from backstay.resolve.running_history import has_other_history
 from backstay.runtime.workers import ThreadedWorkers, outcome
 from backstay.snapshot.save.majority import with_majority_first
 from backstay.telemetry import Reporter, SilentReporter
-
-if TYPE_CHECKING:
-    from backstay.backups.restore.restore import RestoredPoint
+lazy from backstay.backups.agent.restore_test import restore_as_test
+lazy from backstay.backups.restore.restore import RestoredPoint
 
 _RESTART_TAKES = timedelta(minutes=5)
 _BETWEEN_RETESTS = timedelta(hours=1)
@@ -460,8 +458,6 @@ class AgentRun(BaseRun):
         return self._promise.maintains and any(copy.tools.drill for copy in _repositories(self._copies_with_drill()))
 
     def _test_restore(self, source: ReadCluster) -> None:
-        from backstay.backups.agent.restore_test import restore_as_test
-
         try:
             self._note_restore(restore_as_test(source, self._wiring.tools))
         except (errors.TargetFull, errors.StorageFull) as problem:  # that must not cost the backup

@@ -47,6 +47,8 @@ from backstay.resolve.repository_names import named_cluster
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.signals import Terminated
 from backstay.telemetry import Reporter
+lazy from backstay.daemon.failed_unit import UnitResult, explain_failure
+lazy from backstay.host import LocalHost
 
 
 class BaseRun(ABC):
@@ -109,9 +111,6 @@ class BaseRun(ABC):
 
     def report_failed_unit(self) -> ExitStatus:
         """Send the alert about a failed unit, unless its run has sent one. Variables describe the failure."""
-        from backstay.daemon.failed_unit import UnitResult, explain_failure
-        from backstay.host import LocalHost
-
         result = UnitResult.of(self._access.environment)
         if result.needs_no_alert:
             return ExitStatus.OK

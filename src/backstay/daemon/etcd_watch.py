@@ -28,6 +28,14 @@ from backstay.resolve.etcd_answer import EtcdAnswer
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import ThreadedWorkers
+lazy from backstay.doctor.accepted_warnings import acceptable
+lazy from backstay.doctor.probes.watch import compare_members, gather_for_watch, marked_facts
+lazy from backstay.doctor.subjects.process import CREDENTIALS_REFUSED
+lazy from backstay.doctor.subjects.quorum import TIMEOUT
+lazy from backstay.doctor.vitals.history import read_history
+lazy from backstay.doctor.watch import judge
+lazy from backstay.host import LocalHost
+lazy from backstay.text.typed_json import to_json
 
 _log = logging.getLogger(__name__)
 
@@ -81,15 +89,6 @@ class EtcdWatch:
         return not timedelta() <= self.clock.now() - last.checked < interval
 
     def _look(self, told: tuple[Problem, ...], answer: EtcdAnswer, is_outage_told: bool) -> Trouble:
-        # Most runs have nothing to do, and doctor is slow to import.
-        from backstay.doctor.accepted_warnings import acceptable
-        from backstay.doctor.probes.watch import compare_members, gather_for_watch, marked_facts
-        from backstay.doctor.subjects.process import CREDENTIALS_REFUSED
-        from backstay.doctor.vitals.history import read_history
-        from backstay.doctor.watch import judge
-        from backstay.host import LocalHost
-        from backstay.text.typed_json import to_json
-
         paths = StateDirectory(self.state).cluster(self.cluster.name)
         history = read_history(paths.etcd_history)
         host = LocalHost(self.root)
@@ -167,8 +166,6 @@ def _problems_of(findings: Sequence[Finding], marked: Sequence[tuple[str, str]])
 
     `marked` are the unusual facts of doctor's sheet, with their places. They follow each finding that names no cause.
     """
-    from backstay.doctor.subjects.quorum import TIMEOUT
-
     for code in dict.fromkeys(finding.code for finding in findings):
         first, *others = (finding for finding in findings if finding.code == code)
         more = f"; and {len(others)} more" if others else ""

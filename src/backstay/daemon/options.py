@@ -3,16 +3,13 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.errors import ExitStatus
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.repositories import Access
-
-if TYPE_CHECKING:
-    from backstay.backups.restore.restore import RestoredPoint
+lazy from backstay.backups.restore.restore import RestoredPoint
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,34 +20,29 @@ the same target at once, the first one to finish succeeds, and the others get an
     writeback               syncs a large file while it is written
 """
 
-from typing import TYPE_CHECKING
-
-from backstay.runtime.lazy_imports import lazy_names
-
-if TYPE_CHECKING:
-    from backstay.durable.atomic_write import (
-        DurableFile,
-        durable_directory,
-        durable_file,
-        make_directories,
-        make_parents,
-        rewrite,
-        temporary_file,
-        write_durable,
-    )
-    from backstay.durable.disk import Buffers, Disk, LocalDisk
-    from backstay.durable.free_space import free_bytes, require_room
-    from backstay.durable.os_errors import missing_directory, refuse_occupied, target_error, translated
-    from backstay.durable.replacement import copy_access, replaced_file
-    from backstay.durable.scratch import scratch_place
-    from backstay.durable.temporary import (
-        Held,
-        hold_directory,
-        hold_file,
-        is_temporary,
-        remove_leftovers,
-        scratch_directory,
-    )
+lazy from backstay.durable.atomic_write import (
+    DurableFile,
+    durable_directory,
+    durable_file,
+    make_directories,
+    make_parents,
+    rewrite,
+    temporary_file,
+    write_durable,
+)
+lazy from backstay.durable.disk import Buffers, Disk, LocalDisk
+lazy from backstay.durable.free_space import free_bytes, require_room
+lazy from backstay.durable.os_errors import missing_directory, refuse_occupied, target_error, translated
+lazy from backstay.durable.replacement import copy_access, replaced_file
+lazy from backstay.durable.scratch import scratch_place
+lazy from backstay.durable.temporary import (
+    Held,
+    hold_directory,
+    hold_file,
+    is_temporary,
+    remove_leftovers,
+    scratch_directory,
+)
 
 __all__ = [
     "Buffers",
@@ -77,36 +72,3 @@ __all__ = [
     "translated",
     "write_durable",
 ]
-
-# Load each module on first use: most importers need only the functions that make errors, and not the modules that write.
-__getattr__ = lazy_names(
-    __name__,
-    {
-        "Buffers": "disk",
-        "Disk": "disk",
-        "LocalDisk": "disk",
-        "scratch_place": "scratch",
-        "missing_directory": "os_errors",
-        "refuse_occupied": "os_errors",
-        "target_error": "os_errors",
-        "translated": "os_errors",
-        "copy_access": "replacement",
-        "replaced_file": "replacement",
-        "free_bytes": "free_space",
-        "require_room": "free_space",
-        "Held": "temporary",
-        "hold_directory": "temporary",
-        "hold_file": "temporary",
-        "is_temporary": "temporary",
-        "remove_leftovers": "temporary",
-        "scratch_directory": "temporary",
-        "DurableFile": "atomic_write",
-        "durable_directory": "atomic_write",
-        "durable_file": "atomic_write",
-        "make_directories": "atomic_write",
-        "make_parents": "atomic_write",
-        "rewrite": "atomic_write",
-        "temporary_file": "atomic_write",
-        "write_durable": "atomic_write",
-    },
-)

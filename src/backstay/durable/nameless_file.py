@@ -9,6 +9,7 @@ import io
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING
+lazy import tempfile
 
 from backstay import errors
 from backstay.durable.disk import LocalDisk
@@ -20,7 +21,7 @@ from backstay.durable.unsupported_operations import UNSUPPORTED, warn
 from backstay.runtime.closeable import Closing
 from backstay.runtime.memory import create_in_memory
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # these names exist only in type stubs
     from _typeshed import ReadableBuffer
 
 
@@ -113,8 +114,6 @@ class NamelessFile(io.FileIO):
 
 
 def _create_on_disk(directory: Path) -> int:
-    import tempfile  # slow to import, and small files do not need it
-
     with tempfile.TemporaryFile(prefix="backstay-", dir=directory, buffering=0) as file:
         return os.dup(file.fileno())
 

@@ -3,6 +3,7 @@
 import os
 from collections.abc import Mapping
 from pathlib import Path
+lazy import tempfile
 
 from backstay.runtime import machine
 
@@ -20,8 +21,6 @@ def scratch_place(environment: Mapping[str, str] = os.environ) -> Path:
 
 def temporary_directory() -> Path:
     """The system's directory for temporary files, even if it is full: most commands then go on in memory, or never write there."""
-    import tempfile  # most commands create no temporary files
-
     try:
         return Path(tempfile.gettempdir())
     except FileNotFoundError:  # it has written a test file into each usual directory

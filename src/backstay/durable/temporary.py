@@ -18,7 +18,8 @@ import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+lazy import subprocess
 
 from backstay.durable.disk import Disk, LocalDisk
 from backstay.durable.os_errors import translated
@@ -26,9 +27,6 @@ from backstay.durable.pacing import freed_in_steps
 from backstay.runtime import file_status
 from backstay.runtime.child_processes import environment_for, removal_command
 from backstay.runtime.clock import boot_id
-
-if TYPE_CHECKING:
-    import subprocess
 
 _MARK = ".part-"
 _NAME = re.compile(rf".*{re.escape(_MARK)}([0-9a-f]{{8}})[0-9a-f]{{8}}", re.DOTALL)
@@ -216,8 +214,6 @@ def scratch_directory(parent: Path, *, in_clear: bool = False) -> Iterator[Path]
 
 def _remover(directory: Path) -> subprocess.Popen[bytes]:
     """Start the process that removes the directory. Its own session protects it from Ctrl-C and a closed terminal."""
-    import subprocess
-
     return subprocess.Popen(
         removal_command(directory), env=environment_for(), start_new_session=True,
         stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,

@@ -6,16 +6,17 @@ The modules that protoc writes for Python make all classes at once, and a short 
 
 import sys
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 # The fast implementation imports these two itself, but can crash the process if Ctrl-C interrupts such an import.
 import google.protobuf.descriptor_pb2
 import google.protobuf.internal.well_known_types  # noqa: F401 - imported only to be loaded
 from google.protobuf.internal import api_implementation
 from google.protobuf.message import Message
-
-if TYPE_CHECKING:
-    from google.protobuf.descriptor import Descriptor, FileDescriptor
+lazy from google.protobuf import descriptor_pool
+lazy from google.protobuf.descriptor import Descriptor, FileDescriptor
+lazy from google.protobuf.internal.enum_type_wrapper import EnumTypeWrapper
+lazy from google.protobuf.message_factory import GetMessageClass
 
 _fast: Any = getattr(api_implementation, "_c_module", None)
 """The fast implementation; None if only the slow one is installed."""
@@ -31,8 +32,6 @@ def described(module: str, file: bytes) -> tuple[FileDescriptor, Callable[[str],
         if name in description.message_types_by_name:
             found: Any = _class_of(description.message_types_by_name[name])
         elif name in description.enum_types_by_name:
-            from google.protobuf.internal.enum_type_wrapper import EnumTypeWrapper
-
             found = EnumTypeWrapper(description.enum_types_by_name[name])
         else:
             values = [descriptor.values_by_name for descriptor in description.enum_types_by_name.values()]
@@ -49,8 +48,6 @@ def described(module: str, file: bytes) -> tuple[FileDescriptor, Callable[[str],
 def _pool() -> Any:
     if _fast is not None:
         return _fast.default_pool
-    from google.protobuf import descriptor_pool
-
     return descriptor_pool.Default()
 
 
@@ -66,8 +63,6 @@ def _class_of(message: Descriptor) -> type[Message]:
 
 def _new_class(message: Descriptor) -> type[Message]:
     if _fast is None:
-        from google.protobuf.message_factory import GetMessageClass
-
         return GetMessageClass(message)
     module = message.file.name.removesuffix(".proto").replace("/", ".") + "_pb2"
     made: type[Message] = _fast.MessageMeta(message.name, (Message,), {"DESCRIPTOR": message, "__module__": module})

@@ -8,6 +8,8 @@ A service name is appended to the first label: `_etcd-client-ssl-NAME`.
 
 import sys
 
+lazy from dns import exception, resolver
+
 from backstay import errors
 
 _LABELS = (("etcd-client-ssl", "https"), ("etcd-client", "http"))
@@ -39,8 +41,6 @@ def endpoints_in_dns(domain: str, service: str = "", *, needs_tls: bool = False)
 
 def _records(name: str) -> list[tuple[str, int]]:
     """Host and port of each SRV record, in the order of priority. Raises `LookupError`."""
-    from dns import exception, resolver  # imported here, because only --discovery-srv needs it
-
     try:
         answer = resolver.resolve(name, "SRV", search=True, lifetime=_SECONDS)
     except exception.DNSException as problem:

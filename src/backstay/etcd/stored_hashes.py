@@ -9,16 +9,14 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from backstay.errors import BackstayError
 from backstay.etcd.compaction import ReadAt, is_compacted
 from backstay.formats.hashkv import stores_hashes
 from backstay.text.values import MemberId, hex_id
-
-if TYPE_CHECKING:
-    from backstay.etcd.client import Client
-    from backstay.etcd.messages.results import HashKV
+lazy from backstay.etcd.client import Client
+lazy from backstay.etcd.messages.results import HashKV
 
 _log = logging.getLogger(__name__)
 

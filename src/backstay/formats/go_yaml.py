@@ -10,12 +10,12 @@ It also reads UTF-16 with a byte-order mark, as Windows programs save it. Pure.
 import re
 from collections.abc import Iterator, Sequence
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
+
+lazy import yaml
 
 from backstay.text.encoding import decode_text, odd_line
-
-if TYPE_CHECKING:  # loaded at the first document: discovery needs this module on every host, and many have no YAML file
-    import yaml
+lazy from backstay.formats.yaml_limits import require_bounded
 
 _TAG = "tag:yaml.org,2002:"
 _LONGEST_INTEGER = 1000
@@ -31,7 +31,6 @@ _WORDS: tuple[tuple[str, str, Sequence[str]], ...] = (
 @cache
 def _loader() -> type[yaml.SafeLoader]:
     """Return a loader with libyaml's parser that recognises numbers and booleans as Go's library does."""
-    import yaml
 
     class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]  # chosen at run time
         yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012 - PyYAML reads it from the class
@@ -55,10 +54,6 @@ def load_yaml(content: bytes | str) -> Any:
 
 def load_documents(content: bytes | str, *, only_first: bool = False) -> Iterator[Any]:
     """Each document, as Helm and Talos read them. Raises like `load_yaml`."""
-    import yaml
-
-    from backstay.formats.yaml_limits import require_bounded
-
     text = decode_text(content) if isinstance(content, bytes) else content
     try:
         require_bounded(text, _loader(), only_first=only_first)

@@ -26,8 +26,10 @@ import re
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import NamedTuple
+lazy from email.utils import parsedate_to_datetime
 
 from backstay.formats.date_formats import with_24_hours, with_iso_date
+lazy from backstay.formats.durations import read_length
 
 _DAYS = {"today": 0, "yesterday": 1}
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
@@ -81,8 +83,6 @@ class Span(NamedTuple):
 def read_time(text: str) -> Span | None:
     """The time in `text`; None if it is not a time. Raises `ValueError` for a date or time that does not exist."""
     if _MAIL.fullmatch(text):
-        from email.utils import parsedate_to_datetime
-
         has_seconds = text.count(":") == 2
         return Span(parsedate_to_datetime(text).astimezone(UTC), timedelta(seconds=1 if has_seconds else 60))
     found = _ISO.fullmatch(with_iso_date(text))
@@ -155,8 +155,6 @@ def _read_relative(text: str, now: datetime) -> Span | None:
             return Span(midnight, timedelta(days=1))
         clock = _CLOCK.fullmatch(rest)
         return None if clock is None else _at_clock(midnight, clock)
-    from backstay.formats.durations import read_length  # it loads `fractions` and `decimal`
-
     try:
         ago = read_length(re.sub(r"^an? ", "1 ", text.strip().removesuffix("ago"))).seconds
     except ValueError:

@@ -6,15 +6,13 @@ Repositories and plain copies differ only in how they store a hold: see `reposit
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.errors.suggest import advice
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.deletion import MassDeletion
-
-if TYPE_CHECKING:
-    from backstay.history.last_backups import LastBackup, LastBackups
+lazy from backstay.history.last_backups import LastBackup, LastBackups
 
 HISTORY_BREAK = declare(
     "history-break",

@@ -33,6 +33,7 @@ from backstay.history.relation import compare, may_continue
 from backstay.https.loopback import is_loopback
 from backstay.runtime import file_status
 from backstay.text.values import MemberId
+lazy from backstay.host.discovery.urls import host_of, port_of
 
 _MOST_KEPT = 8
 _PENDING = "pending"
@@ -353,8 +354,6 @@ def all_last_backups(state_directory: Path) -> list[list[LastBackup]]:
 
 def _socket_of(url: str) -> tuple[str, int]:
     """The host and the port of `url`, with one name for all loopback addresses. Without a host, the whole text stands for it."""
-    from backstay.host.discovery.urls import host_of, port_of  # slow to import, and needed only after a rename
-
     host = host_of(url) or url
     return _LOOPBACK if is_loopback(host) else host, port_of(url)
 

@@ -18,6 +18,7 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import first_held_point, has_most_keys_back, open_breaks
 from backstay.repository.retention.holds import Hold
 from backstay.text.escapes import escaped
+lazy from backstay.repository.archive.timeline import Timeline
 
 FindDeletion = Callable[[str, str], MassDeletion | None]
 """What this host knows about the deletion after a backup. It gets the cluster, and the id of the backup."""
@@ -92,8 +93,6 @@ def _kept(repository: Repository, hold: Hold, name: str, find_deletion: FindDele
 
 def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datetime:
     """The time of the last state that continues the `held` backup. Needs no key. Raises the errors of the storage."""
-    from backstay.repository.archive.timeline import Timeline  # slow to import, and needed only after a loss
-
     points = []
     for point in read_catalogue(repository).points:
         if point.lineage != held.lineage or point.time > hold.time:

@@ -16,24 +16,19 @@
 All code that reads or changes a host uses the interface, so tests can run this code on a temporary directory with real processes.
 """
 
-from typing import TYPE_CHECKING
-
-from backstay.runtime.lazy_imports import lazy_names
-
-if TYPE_CHECKING:
-    from backstay.host.interface import (
-        ClockState,
-        Connection,
-        Container,
-        DiskSpace,
-        Host,
-        Listener,
-        LockHolder,
-        Process,
-        UnitControl,
-        UnitState,
-    )
-    from backstay.host.local import LocalHost
+lazy from backstay.host.interface import (
+    ClockState,
+    Connection,
+    Container,
+    DiskSpace,
+    Host,
+    Listener,
+    LockHolder,
+    Process,
+    UnitControl,
+    UnitState,
+)
+lazy from backstay.host.local import LocalHost
 
 __all__ = [
     "ClockState",
@@ -48,5 +43,3 @@ __all__ = [
     "UnitControl",
     "UnitState",
 ]
-
-__getattr__ = lazy_names(__name__, dict.fromkeys(__all__, "interface") | {"LocalHost": "local"})

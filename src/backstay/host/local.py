@@ -29,6 +29,7 @@ from backstay.host.silent_mounts import Mount
 from backstay.host.silent_mounts import find as find_silent_mounts
 from backstay.host.systemd import running_systemd
 from backstay.runtime import file_status
+lazy from backstay.host.firewall import read_dropping_rule
 
 _UNSYNCHRONIZED = 0x40
 
@@ -121,8 +122,6 @@ class LocalHost:
         return self._journal("--dmesg", LOG_LINES)
 
     def dropping_rule(self, port: int, source: str) -> str:
-        from backstay.host.firewall import read_dropping_rule
-
         return read_dropping_rule(port, source) if self._is_whole else ""
 
     def _journal(self, selector: str, lines: int) -> tuple[str, ...]:

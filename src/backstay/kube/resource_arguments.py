@@ -7,19 +7,19 @@ unless the user chooses another namespace, or all namespaces. If nothing is foun
 import difflib
 from collections.abc import Callable, Iterator, Sequence, Set
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.errors.suggest import fragment
 from backstay.telemetry import Reporter
 from backstay.text.escapes import escaped
-
-if TYPE_CHECKING:
-    from backstay.kube.excluded import Excluded
-    from backstay.kube.objects import Objects
-    from backstay.kube.resources import Resource
-    from backstay.kube.values import KubernetesObject
-
+lazy from backstay.kube.excluded import Excluded
+lazy from backstay.kube.keys import PREFIXES, Layout
+lazy from backstay.kube.objects import Choice, Objects
+lazy from backstay.kube.objects.inventory import inventory
+lazy from backstay.kube.resources import Resource
+lazy from backstay.kube.values import KubernetesObject
+lazy from backstay.sources import Selection
 
 DEFAULT_NAMESPACE = "default"
 _COMPARED = 2000
@@ -49,8 +49,6 @@ class Question:
 
     def found(self, request: ObjectRequest, objects: Objects) -> Iterator[KubernetesObject]:
         """The objects of one request, in the order of their keys. Raises `OBJECT_NOT_FOUND` for a missing name or key."""
-        from backstay.kube.objects import Choice
-
         if request.key:
             yield objects.look_up(request.key)
             return
@@ -124,8 +122,6 @@ def not_found(resource: Resource, name: str, namespace: str | None, objects: Obj
 
 def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects) -> str:
     """A hint: another namespace, the time of the deletion, or a similar name; empty if nothing is known."""
-    from backstay.kube.objects import Choice
-
     others: list[str] = []
     for head in objects.heads(Choice(resource)):
         identity = head.identity
@@ -183,8 +179,6 @@ def chosen(words: Sequence[str], objects: Objects, namespace: str | None, is_add
 
 def requests_of(words: Sequence[str]) -> tuple[tuple[str, str], ...]:
     """The words of `chosen` as pairs of a type and a name, for a search in states that may not have the objects."""
-    from backstay.kube.keys import PREFIXES, Layout
-
     requests = []
     for word in (part for argument in words for part in parts_of(argument)):
         kind, _, name = word.partition("/")
@@ -210,8 +204,6 @@ def replaced(
 
     Raises what `chosen` raises.
     """
-    from backstay.kube.objects import Choice
-
     single, whole = set[bytes](), set[bytes]()
     for word in (part for argument in words for part in parts_of(argument)):
         found = chosen((word,), objects, namespace)
@@ -243,8 +235,6 @@ def _is_type(word: str, objects: Objects) -> bool:
 
 
 def _one(word: str, objects: Objects, namespace: str | None, is_added: IsAdded | None) -> tuple[Resource, bytes]:
-    from backstay.kube.objects import Choice
-
     kind, _, name = word.partition("/")
     if not kind or "/" in name:
         found = objects.look_up(word)
@@ -276,8 +266,6 @@ def compared(
     words: Sequence[str], before: Objects, after: Objects, namespace: str | None
 ) -> tuple[list[Resource], list[str]]:
     """The resource and the name for each TYPE or TYPE/NAME. Raises `ObjectNotFound` for a name that neither source has."""
-    from backstay.kube.objects import Choice
-
     resources = [find_in_either(word.partition("/")[0], before, after) for word in words]
     names = [word.partition("/")[2] for word in words]
     for resource, name in zip(resources, names, strict=True):
@@ -299,9 +287,6 @@ def warn_if_absent(
     sources: Sequence[Objects], resources: Sequence[Resource], namespace: str | None, reporting: Reporter
 ) -> bool:
     """Warn and return True if the sources have objects, but none that the user requested."""
-    from backstay.kube.objects.inventory import inventory
-    from backstay.sources import Selection
-
     names = [resource.group_resource for resource in resources]
     wanted = namespace if any(resource.namespaced for resource in resources) or not resources else None
     found = []
@@ -333,8 +318,6 @@ def say_none_found(
     question: Question, resources: Sequence[Resource], objects: Objects, reporting: Reporter, *, is_chosen: bool
 ) -> None:
     """Report that nothing was found, and where such objects exist. `is_chosen` is true if the user gave labels or fields."""
-    from backstay.kube.objects import Choice
-
     asked = [request.resource for request in question.requests if request.resource is not None]
     if is_chosen:
         choices = (Choice(resource, question.namespace if resource.namespaced else None) for resource in asked)
@@ -367,9 +350,6 @@ def excluded_by(
     is_in_cluster: Callable[[Resource, str], bool] = lambda resource, name: False,
 ) -> Excluded:
     """Parse the words of --exclude. Raises `USAGE`, `RESOURCE_UNKNOWN` and `OBJECT_NOT_FOUND`: a typo would exclude nothing."""
-    from backstay.kube.excluded import Excluded
-    from backstay.kube.objects import Choice
-
     names = set()
     for word in (part for argument in words for part in parts_of(argument) or [argument]):
         kind, slash, name = word.partition("/")

@@ -9,13 +9,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, timedelta, tzinfo
 from types import MappingProxyType
-from typing import TYPE_CHECKING
 
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import DAY, DEFAULT, Count, Policy, Rule
-
-if TYPE_CHECKING:
-    from backstay.policy.cron_schedule import CronSchedule
+lazy from backstay.policy.cron_schedule import CronSchedule
 
 EVERY_POINT_WITHIN = timedelta(days=7)
 """Every point that is younger than this is kept."""

@@ -10,10 +10,9 @@ manifests/5d1c9f3a77e2b014/0000000000000001
 
 import re
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-if TYPE_CHECKING:  # recognising a repository must not import cryptography
-    from backstay.crypto.object_encryption import EpochId, ObjectClass
+lazy from backstay.crypto.object_encryption import EpochId, ObjectClass
 
 DESCRIPTION = "backstay.json"
 TRUST = "trust/"
@@ -98,8 +97,6 @@ def slot_kind(name: str) -> str | None:
 
 def slot_epoch(name: str) -> EpochId | None:
     """The epoch in the name of a slot; None for another name."""
-    from backstay.crypto.object_encryption import EpochId
-
     found = _SLOT.fullmatch(name)
     return EpochId(int(found[1]), bytes.fromhex(found[2])) if found else None
 

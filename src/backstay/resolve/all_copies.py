@@ -40,6 +40,8 @@ from backstay.resolve.retention_policy import with_entry_of
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter, SilentReporter
+lazy from backstay.backups.all_copies.plain_place import PlainPlace
+lazy from backstay.resolve.destinations import opened_plain_destination, plain_retention, promised_to
 
 _PATIENCE_SECONDS = 120.0
 """How long a further place may take to list its backups. A share that hangs must not hide the other places."""
@@ -265,9 +267,6 @@ class AllCopies:
 
     @contextmanager
     def _open_plain(self, name: str) -> Iterator[Place]:
-        from backstay.backups.all_copies.plain_place import PlainPlace
-        from backstay.resolve.destinations import opened_plain_destination
-
         access = self._accesses[name]
         with opened_plain_destination(self.location_of(name), access, self._retries(name)) as destination:
             store = destination.store if self._may_write else ReadOnlyStore(destination.store)
@@ -288,8 +287,6 @@ class AllCopies:
         return with_entry_of(self.location_of(name), self._accesses[name]).named
 
     def _repository_rules(self, name: str, cluster: str) -> Rules[Policy] | None:
-        from backstay.resolve.destinations import promised_to
-
         named = self._entry(name)
         configured = self.configured_cluster(name, cluster)
         if named is None or configured is None:
@@ -298,8 +295,6 @@ class AllCopies:
         return Rules(named.entry.retention(configured.tier), next_backup, configured.max_key_loss, configured.maintain)
 
     def _plain_rules(self, name: str, cluster: str) -> Rules[Retention] | None:
-        from backstay.resolve.destinations import plain_retention, promised_to
-
         named = self._entry(name)
         configured = self.configured_cluster(name, cluster)
         if named is None or configured is None:

@@ -19,14 +19,16 @@ from backstay.resolve.repository_names import configured_cluster
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 from backstay.text.escapes import escaped
+lazy from backstay.backups.deletions.lacks import deletion_notices, doubt_about_extra_backup
+lazy from backstay.backups.deletions.look import read_log
+lazy from backstay.history.events import joined
+lazy from backstay.resolve.saved_states import naming_last_states
 
 
 def warn_of(breaks: Iterable[Finding], reporter: Reporter) -> None:
     """Print each finding or event as a warning, with its next step."""
     if not (findings := list(breaks)):
         return
-    from backstay.history.events import joined  # most commands have nothing to tell
-
     for finding in joined(findings, SystemClock().now()):
         reporter.warn(f"{finding.sentence}; {finding.remedy}", code=finding.code)
 
@@ -42,8 +44,6 @@ def warn_of_breaks(
     found = warnings_among(hold_findings(repository, name_of(repository, access), cluster, find_deletion))
     found = [finding for finding in found if with_deletions or not _is_deletion(finding)]
     if any(map(_is_deletion, found)) and (configured := configured_cluster(access.named, cluster)) is not None:
-        from backstay.resolve.saved_states import naming_last_states
-
         found = list(naming_last_states(found, configured, access))
     warn_of(found, reporter)
 
@@ -51,9 +51,6 @@ def warn_of_breaks(
 def warn_if_extra(repository: Repository, newest: Manifest, access: Access, reporter: Reporter) -> None:
     """Say so if the `newest` backup is an extra one that may lack something. Raises the errors of the storage."""
     if extra_backups(repository, [newest]):
-        from backstay.backups.deletions.lacks import doubt_about_extra_backup
-        from backstay.backups.deletions.look import read_log
-
         deletions = read_log(access.state_directory, newest.cluster).deletions
         if warning := doubt_about_extra_backup(repository, newest, deletions):
             reporter.warn(warning)
@@ -64,9 +61,6 @@ def warn_of_deletions(repository: Repository, state: State, access: Access, repo
     point = state.point
     if not os.path.exists(StateDirectory(access.state_directory).cluster(point.cluster).deletions):
         return
-    from backstay.backups.deletions.lacks import deletion_notices
-    from backstay.backups.deletions.look import read_log
-
     deletions = read_log(access.state_directory, point.cluster).deletions
     if deletions and (facts := readable_facts(repository, point)) is not None:
         points = read_catalogue(repository).points

@@ -11,7 +11,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from backstay import errors
@@ -21,9 +20,9 @@ from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.repositories import Access, opened_store
 from backstay.telemetry import Progress
-
-if TYPE_CHECKING:
-    from backstay.sources.bucket import BucketFile
+lazy from backstay.backups.folder.scan import may_be_backup
+lazy from backstay.blobs.wrappers.retry import RetryPolicy
+lazy from backstay.sources.bucket import BucketFile
 
 
 def is_address(text: str) -> bool:
@@ -40,8 +39,6 @@ def is_bucket_snapshot(text: str, access: Access) -> bool:
     parameters = text.partition("?")[2]
     if not is_address(text) or "@" in parameters:  # REPO@BACKUP
         return False
-    from backstay.blobs.wrappers.retry import RetryPolicy
-
     try:
         folder, name = _split(text)
         if name and folder.scheme != "sftp" and "@" not in text and not is_name(posixpath.join(folder.path, name)):
@@ -129,8 +126,6 @@ def _address(folder: Location, name: str) -> str:
 
 
 def _file(store: BlobStore, folder: Location, blob: Blob, text: str) -> BucketFile:
-    from backstay.sources.bucket import BucketFile
-
     escaped = replace(folder, path=quote(posixpath.join(folder.path, blob.name), safe="/:+=,~"))
     return BucketFile(store, blob, _address(folder, blob.name), "".join((str(escaped), *text.partition("?")[1:])))
 
@@ -157,8 +152,6 @@ def _has_repository(store: BlobStore, name: str) -> bool:
 
 def _choose(files: Sequence[BucketFile]) -> str:
     """The next step that names the newest of `files` that may be a snapshot; "" if there is none."""
-    from backstay.backups.folder.scan import may_be_backup
-
     likely = [file for file in files if file.blob.size and may_be_backup(file.blob.name)]
     newest = max(likely, key=lambda file: (file.blob.modified, file.address), default=None)
     return f"specify one of its snapshots, such as `{fragment('{}', newest.typed)}`" if newest else ""

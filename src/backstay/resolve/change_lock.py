@@ -11,17 +11,15 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.resolve.forwarding import report_forwarding
 from backstay.resolve.repositories import Access, opened_repository, state_of
 from backstay.resolve.repository_names import Named
 from backstay.telemetry import Reporter
-
-if TYPE_CHECKING:
-    from backstay.blobs.wrappers.retry import RetryPolicy
-    from backstay.repository.repository import Repository
+lazy from backstay.blobs.wrappers.retry import RetryPolicy
+lazy from backstay.config.parser import load
+lazy from backstay.repository.repository import Repository
 
 
 @contextmanager
@@ -81,8 +79,6 @@ def _moved(named: Named | None, location: str) -> Named | None:
     """Return the current entry of a repository in backstay.toml if it no longer specifies `location`."""
     if named is None or named.entry.location != location:
         return None
-    from backstay.config.parser import load
-
     try:
         configuration = load(named.file)
     except errors.BackstayError:  # a switch cannot commit while the file is invalid

@@ -7,7 +7,6 @@ repository if the user has named none. A command that searches for the state bef
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors.suggest import advice, fragment
@@ -23,9 +22,12 @@ from backstay.sources.repository.saved_state import Omission, SavedState
 from backstay.telemetry import Reporter
 from backstay.text.escapes import escaped
 from backstay.text.times import moment_text
-
-if TYPE_CHECKING:
-    from backstay.resolve.copy_choice import CopyChoice
+lazy from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
+lazy from backstay.history.mass_deletion import revision_before_fall
+lazy from backstay.resolve.copy_choice import CopyChoice
+lazy from backstay.resolve.retention_policy import max_key_loss_of
+lazy from backstay.sources.repository.open import open_state
+lazy from backstay.text.values import Revision
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -136,8 +138,6 @@ def _newest(
     state, problem = choose_newest(repository, points, accepts_older=accepts_older)
     if problem is None:
         return state, []
-    from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
-
     until = f"{state.time or state.since or state.point.time:%Y-%m-%d %H:%M:%S}Z"
     opening = f"the chosen state is from {until}, and newer changes cannot be read"
     if problem.kind is errors.KEY_UNAVAILABLE:
@@ -148,11 +148,6 @@ def _newest(
 
 def _warn_of_mass_deletion(repository: Repository, newest: State, access: Access, reporter: Reporter) -> None:
     """Warn if the archived state has lost many keys since its backup. Corruption is left for the reader to report."""
-    from backstay.history.mass_deletion import revision_before_fall
-    from backstay.resolve.retention_policy import max_key_loss_of
-    from backstay.sources.repository.open import open_state
-    from backstay.text.values import Revision
-
     backup = newest.point
     since = Revision(facts_of(repository, backup).revision)
     revision = None

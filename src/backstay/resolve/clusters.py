@@ -14,7 +14,8 @@ was started manually.
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
+lazy import socket
 
 from backstay import errors
 from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, suggest
@@ -24,9 +25,14 @@ from backstay.resolve.host_root import host_root as host_root
 from backstay.runtime import machine
 from backstay.telemetry import Reporter
 from backstay.telemetry.details import tell_detail
-
-if TYPE_CHECKING:  # loaded when needed: most sources are files
-    from backstay.host.discovery import Discovery, Installation
+lazy from backstay.etcd.srv_records import endpoints_in_dns
+lazy from backstay.host import LocalHost
+lazy from backstay.host.discovery import Discovery, HostFiles, Installation, discover, docker, microk8s
+lazy from backstay.host.discovery.etcd_flags import hosts_of_cluster
+lazy from backstay.host.discovery.listen_addresses import addresses_with_server
+lazy from backstay.host.discovery.urls import host_of
+lazy from backstay.host.manual import trusted_etcds
+lazy from backstay.recover.bootstrap.old_cluster import members_on_disk
 
 _PROBE_SECONDS = 0.3
 _UNVERIFIED = (
@@ -62,8 +68,6 @@ class Reached:
 
 def listens(endpoint: Endpoint) -> bool:
     """Whether a server accepts connections at `endpoint`."""
-    import socket  # not needed for files
-
     try:
         socket.create_connection((endpoint.host, endpoint.port), timeout=_PROBE_SECONDS).close()
     except OSError:
@@ -105,8 +109,6 @@ def _choose(
         connection = _found_in_dns(connection, connection.discovery_srv)
     if connection.endpoints is not None:
         return _use_given_endpoints(connection, root)
-    from backstay.host.discovery import discover  # slow to import, and not needed if endpoints are given
-
     discovery = discovery or discover(root)
     if discovery.chosen is None:
         return _use_default_endpoint(connection, discovery, listens, root)
@@ -125,8 +127,6 @@ def _use_installation(connection: ConnectionSettings, installation: Installation
 
 def _found_in_dns(connection: ConnectionSettings, domain: str) -> ConnectionSettings:
     """The connection with the endpoints that DNS has for `domain`. Raises `ENDPOINTS_NOT_IN_DNS`."""
-    from backstay.etcd.srv_records import endpoints_in_dns
-
     needs_tls = connection.insecure_discovery is False
     endpoints = endpoints_in_dns(domain, connection.discovery_srv_name or "", needs_tls=needs_tls)
     origin = f"DNS, by {connection.origin('discovery_srv')}"
@@ -143,8 +143,6 @@ def _use_given_endpoints(connection: ConnectionSettings, root: Path) -> Reached:
         return Reached(_with_container_addresses(plain, root), reasons, container_urls=endpoints)
     if _gives_certificates(connection) or not any(endpoint.is_tls for endpoint in plain.endpoints):
         return Reached(plain, reasons)
-    from backstay.host.discovery import discover
-
     installation = discover(root, endpoints=endpoints).chosen
     if installation is None or installation.problem is not None or not installation.credentials.cert:
         return Reached(plain, reasons)
@@ -157,21 +155,14 @@ def _use_given_endpoints(connection: ConnectionSettings, root: Path) -> Reached:
 
 def _has_members_on(etcd: Installation, hosts: set[str]) -> bool:
     """Whether all `hosts` belong to the cluster of `etcd`. Its flags name only the members that existed at its first start."""
-    from backstay.host.discovery.etcd_flags import hosts_of_cluster
-
     unnamed = hosts - hosts_of_cluster(etcd.flags) - {Endpoint.parse(url).host for url in etcd.client_urls}
     if not unnamed or etcd.data_dir is None:
         return not unnamed
-    from backstay.host.discovery.urls import host_of
-    from backstay.recover.bootstrap.old_cluster import members_on_disk  # slow to import
-
     return unnamed <= {host_of(url) for one in members_on_disk(etcd) for url in (*one.peer_urls, *one.client_urls)}
 
 
 def _with_container_addresses(options: ConnectionOptions, root: Path) -> ConnectionOptions:
     """`options` with the present address for each name of a container."""
-    from backstay.host.discovery import HostFiles, docker
-
     endpoints, credentials = [], options.credentials
     for endpoint in options.endpoints:
         name = endpoint.host.removesuffix(CONTAINER_DOMAIN)
@@ -196,8 +187,6 @@ def _use_default_endpoint(
         return Reached(options, reasons, is_doubtful=bool(discovery.findings))
     if (reached := _use_running_process(connection, discovery, root)) is not None:
         return reached
-    from backstay.host.discovery.listen_addresses import addresses_with_server
-
     elsewhere = addresses_with_server(options.endpoints[0].port)
     if elsewhere:
         raise errors.NO_ETCD_FOUND.error(
@@ -210,9 +199,6 @@ def _use_default_endpoint(
 
 def _use_running_process(connection: ConnectionSettings, discovery: Discovery, root: Path) -> Reached | None:
     """Use the etcd that was started manually, as `doctor` and `recover` do. Raises `INSTALLATION_UNCLEAR` if there are several."""
-    from backstay.host import LocalHost  # slow to import
-    from backstay.host.manual import trusted_etcds
-
     if discovery.server is not None or discovery.findings:
         return None
     running = [found.etcd for found in trusted_etcds(LocalHost(root))]
@@ -242,8 +228,6 @@ def _no_etcd(discovery: Discovery, usual_reason: str) -> errors.BackstayError:
 
 def _without_etcd(discovery: Discovery) -> tuple[str, str]:
     """Why this host has Kubernetes but no etcd, and the next step; both are empty on other hosts."""
-    from backstay.host.discovery import docker, microk8s
-
     if discovery.has_dqlite:
         return microk8s.WHY, microk8s.NEXT_STEP
     server = discovery.server

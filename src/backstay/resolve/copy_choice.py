@@ -27,6 +27,7 @@ from backstay.sources.repository.saved_state import Omission
 from backstay.telemetry import Reporter, SilentReporter
 from backstay.telemetry.details import tell_detail
 from backstay.text.times import moment_text
+lazy from backstay.resolve.newer_plain_backups import NewerFile, newer_file
 
 _PATIENCE_SECONDS = 60.0
 """A share that hangs must not hide the other copies."""
@@ -190,8 +191,6 @@ def _warn_of_newer_files(
     plain: Sequence[RepositoryEntry], access: Access, cluster: str, best: SavedCopy, reporter: Reporter
 ) -> bool:
     """Returns whether one of the `plain` copies has a backup after the `best` state."""
-    from backstay.resolve.newer_plain_backups import NewerFile, newer_file
-
     if best.revision is None or best.time is None:
         return False
     jobs = {one.name: partial(newer_file, one.location, access, cluster, best.revision, best.time) for one in plain}

@@ -3,14 +3,13 @@
 import errno
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.runtime.small_files import read_small
 from backstay.text.encoding import decode_text, line_at
-
-if TYPE_CHECKING:
-    from backstay.kube.encryption import Decryption
+lazy from backstay.kube.encryption import Decryption, plugin_at, read_configuration, read_local_keys
+lazy from backstay.kube.encryption.decryption import JoinedDecryption
+lazy from backstay.kube.encryption.talos import as_encryption_configuration
 
 _CHECK_PATH = "check the path after --encryption-config or --kms-keys"
 
@@ -30,10 +29,6 @@ def decryption_of(
                 next_step="add --encryption-config FILE, with the file that kube-apiserver has as --encryption-provider-config",
             )
         return None
-    from backstay.kube.encryption import plugin_at, read_configuration, read_local_keys
-    from backstay.kube.encryption.decryption import JoinedDecryption
-    from backstay.kube.encryption.talos import as_encryption_configuration
-
     local = read_local_keys(read_text(kms_keys), str(kms_keys)) if kms_keys is not None else None
     socket = kms_socket
     if socket and "://" not in socket:

@@ -15,6 +15,8 @@ from backstay.repository.object_names import DESCRIPTION, MANIFESTS, parse_manif
 from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.repository_names import Named, configuration_file
 from backstay.runtime import file_status
+lazy from backstay.config.model import Form
+lazy from backstay.config.parser import load
 
 _ID = re.compile(
     r"(?P<lineage>[0-9a-f]{4,16}(?=-)|[0-9a-f]{8,16})(?:-(?P<sequence>[0-9]+))?(?:@[0-9]+(?:\.[0-9a-f]{8})?)?"
@@ -28,9 +30,6 @@ def configured_repositories(config: str, environment: Mapping[str, str]) -> list
 
     Raises `CONFIGURATION_INVALID`, and `CONFIGURATION_NOT_FOUND` for a missing `config`.
     """
-    from backstay.config.model import Form
-    from backstay.config.parser import load
-
     if (file := configuration_file(config, environment, Path())) is None:
         return []
     configuration = load(file)

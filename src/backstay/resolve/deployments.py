@@ -22,6 +22,7 @@ from backstay.resolve.repository_names import named_cluster
 from backstay.runtime import machine
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.text.encoding import decode_text
+lazy from backstay.repository.repository import open_repository
 
 _ANSWER_SECONDS = 20.0
 
@@ -81,8 +82,6 @@ def deployment_from(
 
 def key_services_of(path: Path, cluster: str, environment: Mapping[str, str]) -> tuple[str, ...]:
     """The types of the key services among the recipients of the cluster's repositories, as far as these answer."""
-    from backstay.repository.repository import open_repository
-
     access = repositories.Access.from_arguments((), environment, config=str(path))
 
     def read_types(location: str) -> list[str]:

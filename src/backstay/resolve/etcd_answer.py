@@ -18,6 +18,7 @@ from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.member_addresses import own_urls_first
 from backstay.formats.membership import Member
 from backstay.history.last_backups import all_last_backups
+lazy from backstay.recover.peers import accepts
 
 _log = logging.getLogger(__name__)
 _ASK_SECONDS = 3.0
@@ -151,6 +152,4 @@ def _remembered_voters(cluster: Cluster, state: Path) -> list[Member]:
 
 
 def _accepts(url: str) -> bool:
-    from backstay.recover.peers import accepts  # slow to import, and needed only after a failure
-
     return accepts(url)

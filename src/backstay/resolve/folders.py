@@ -6,7 +6,6 @@ The rules are in `backstay.backups.folder`. They are imported only for a directo
 import os
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors.suggest import advice
@@ -16,18 +15,18 @@ from backstay.telemetry import Reporter
 from backstay.telemetry.details import tell_detail
 from backstay.text.plural import counted
 from backstay.text.times import moment_text
-
-if TYPE_CHECKING:
-    from backstay.backups.folder.survey import SnapshotFile
-    from backstay.snapshot.opened import Unpacking
+lazy from backstay.backups.folder.choice import choose, doubts, read_wanted
+lazy from backstay.backups.folder.clusters import foreign_files
+lazy from backstay.backups.folder.scan import has_one_snapshot, has_snapshots
+lazy from backstay.backups.folder.survey import Outcome, SnapshotFile, survey
+lazy from backstay.backups.folder.timestamps import CLOCK_SKEW
+lazy from backstay.snapshot.opened import Unpacking
 
 
 def is_folder(source: str | Path) -> bool:
     """Whether `source` is a directory with snapshot files, and neither a repository nor a data directory."""
     if source == "live" or not os.path.isdir(source) or os.path.exists(Path(source, DESCRIPTION)):
         return False
-    from backstay.backups.folder.scan import has_snapshots
-
     return has_snapshots(Path(source))
 
 
@@ -37,8 +36,6 @@ def needs_choice(source: str | Path) -> bool:
         return True
     if not is_folder(source):
         return False
-    from backstay.backups.folder.scan import has_one_snapshot
-
     return not has_one_snapshot(Path(source))
 
 
@@ -64,11 +61,6 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
 
     Raises the errors of `read_wanted`, `survey` and `choose`.
     """
-    from backstay.backups.folder.choice import choose, doubts, read_wanted
-    from backstay.backups.folder.clusters import foreign_files
-    from backstay.backups.folder.survey import Outcome, survey
-    from backstay.backups.folder.timestamps import CLOCK_SKEW
-
     folder, point = _folder_and_time(folder) or (folder, "")
     now, at = SystemClock().now(), chosen_point(point, at)
     wanted = read_wanted(at, now)
@@ -114,9 +106,6 @@ def older_snapshots(folder: str, unpacking: Unpacking, reporter: Reporter, *, cl
 
 def older_files(folder: str, unpacking: Unpacking, reporter: Reporter, *, cluster: str = "") -> list[SnapshotFile]:
     """The good files before the one of `chosen_snapshot`, the newest first. Verifies all files, and raises the same errors."""
-    from backstay.backups.folder.choice import choose
-    from backstay.backups.folder.survey import Outcome, survey
-
     found = survey([Path(folder)], replace(unpacking, progress=reporter.watch()), SystemClock().now())
     if unreadable := [file for file in found.files if file.outcome is Outcome.UNREADABLE]:
         reporter.warn(f"{counted(len(unreadable), 'file')} could not be searched, such as {unreadable[-1].path}")

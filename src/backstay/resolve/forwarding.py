@@ -5,10 +5,10 @@ command line sets that function with `report_to`. The library and the console us
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from backstay.repository.repository import Repository
+lazy from backstay.repository.notes.forwarding import read_forwarding
+lazy from backstay.repository.repository import Repository
+lazy from backstay.text.escapes import escaped
 
 _reporters: list[Callable[[str], None]] = []
 _reported: set[str] = set()
@@ -31,9 +31,6 @@ def report_forwarding(repository: Repository) -> None:
 
 
 def _warning(repository: Repository) -> str:
-    from backstay.repository.notes.forwarding import read_forwarding
-    from backstay.text.escapes import escaped
-
     note = read_forwarding(repository)
     location = repository.store.location
     if note is None or note.location == location:  # another program may have copied the note to the new location

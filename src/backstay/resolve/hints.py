@@ -19,6 +19,7 @@ from backstay.resolve.folders import is_folder
 from backstay.resolve.identities import given_identities
 from backstay.resolve.key_files import STANDARD_INPUT
 from backstay.runtime import file_status
+lazy from backstay.blobs.object_store import ObjectBlobStore
 
 _STATE_BELOW_HOME = Path(".local") / "state" / "backstay"
 _MOST_ENTRIES = 200
@@ -78,8 +79,6 @@ def name_repositories_in_bucket(problem: errors.BackstayError, location: str, cr
     """Complete the error about a place in a bucket that has no repository. A successor may know only the bucket."""
     if problem.kind is not errors.REPOSITORY_MISSING or parse_location(location).scheme not in ("s3", "az", "gs"):
         return
-    from backstay.blobs.object_store import ObjectBlobStore
-
     start, mark, parameters = location.partition("?")
     found = []
     with suppress(errors.BackstayError), closing(open_store(location, credentials)) as store:

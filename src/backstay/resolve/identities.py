@@ -15,6 +15,10 @@ from backstay.runtime.small_files import read_small
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.encoding import decode_text
+lazy from backstay.crypto import is_for_age
+lazy from backstay.crypto.identity_files import read_age_identities
+lazy from backstay.host.discovery import discover
+lazy from backstay.resolve.clusters import host_root
 
 _VARIABLE = "BACKSTAY_IDENTITY"
 _SECRET = "AGE-SECRET-KEY-"
@@ -39,8 +43,6 @@ def unpacking_with(
     """
 
     def identities() -> Sequence[Any]:
-        from backstay.crypto.identity_files import read_age_identities
-
         return read_age_identities(given_identities(identity_files, environment))
 
     return Unpacking(
@@ -62,10 +64,6 @@ def _log_directory(source: Path, named: Path | None, environment: Mapping[str, s
         return named
     if not file_status.is_dir(source / "member"):
         return None
-    # Slow to import, and most sources are files.
-    from backstay.host.discovery import discover
-    from backstay.resolve.clusters import host_root
-
     own = source.resolve()
     for installation in discover(host_root(environment)).found:
         if (
@@ -102,8 +100,6 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
 
     An example of such a file is `~/.ssh/id_ed25519.pub`. Raises `RECIPIENT_INVALID` for a file without recipients.
     """
-    from backstay.crypto import is_for_age
-
     found: list[str] = []
     for text in map(str.strip, texts):
         path = Path(text).expanduser()

@@ -11,6 +11,14 @@ from backstay.resolve.host_root import host_root
 from backstay.resolve.repositories import opened_repository
 from backstay.resolve.sources import Sources, find_repository
 from backstay.telemetry import SilentReporter
+lazy from backstay.backups.companions.host_keys import read_host_keys
+lazy from backstay.backups.companions.paths import encryption_configurations
+lazy from backstay.crypto.object_encryption import ObjectClass
+lazy from backstay.host.discovery import HostFiles, discover
+lazy from backstay.kube.encryption import plugin_at, read_configuration
+lazy from backstay.repository.lineage.catalogue import read_catalogue
+lazy from backstay.repository.points.companions import companions_of, contents_of
+lazy from backstay.repository.points.reader import PointReader
 
 
 class KnownKeys(Decryption):
@@ -37,10 +45,6 @@ class KnownKeys(Decryption):
 
 
 def _configurations(sources: Sources, source: str) -> Iterator[Decryption]:
-    from backstay.backups.companions.host_keys import read_host_keys
-    from backstay.host.discovery import HostFiles, discover
-    from backstay.kube.encryption import plugin_at, read_configuration
-
     root = host_root(sources.access.environment)
     if (own := read_host_keys(HostFiles(root), discover(root))) is not None and own.text:
         with suppress(errors.EncryptionConfigInvalid):
@@ -52,12 +56,6 @@ def _configurations(sources: Sources, source: str) -> Iterator[Decryption]:
 
 def _saved(sources: Sources, source: str) -> list[str]:
     """The texts in the backups that can be read with the identities at hand, the newest first."""
-    from backstay.backups.companions.paths import encryption_configurations
-    from backstay.crypto.object_encryption import ObjectClass
-    from backstay.repository.lineage.catalogue import read_catalogue
-    from backstay.repository.points.companions import companions_of, contents_of
-    from backstay.repository.points.reader import PointReader
-
     if (found := find_repository(source, sources.access)) is None:
         return []
     location, _, access = found

@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors.suggest import advice, suggests
@@ -14,10 +13,10 @@ from backstay.resolve.store_keys import is_configuration
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 from backstay.text.values import Revision
-
-if TYPE_CHECKING:
-    from backstay.kube.encryption import Decryption
-    from backstay.kube.objects import Objects, Settings
+lazy from backstay.kube.encryption import Decryption
+lazy from backstay.kube.objects import Objects, Settings
+lazy from backstay.kube.release import Release
+lazy from backstay.resolve.point_in_time import opened_objects, period_of_opened
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,8 +37,6 @@ class KubeSettings:
     @contextmanager
     def open(self, source: str, reporting: Reporter, *, at: str | None = None) -> Iterator[Objects]:
         """The objects of `source`. Raises the errors of `Sources.open`, and `ENCRYPTION_CONFIG_INVALID`."""
-        from backstay.resolve.point_in_time import opened_objects, period_of_opened
-
         wanted = self.sources.at if at is None else at
         revision = self.revision if at is None else 0
         if wanted.isdigit() and not has_several_backups(source, self.sources.access):
@@ -62,9 +59,6 @@ class KubeSettings:
 
     def settings(self, revision: int = 0) -> Settings:
         """How the objects are decoded. Raises `ENCRYPTION_CONFIG_INVALID`."""
-        from backstay.kube.objects import Settings
-        from backstay.kube.release import Release
-
         release = Release.parse(self.kubernetes_version) if self.kubernetes_version else None
         return Settings(Revision(revision), self.decryption(), release, self.prefixes, self.with_managed_fields)
 

@@ -15,6 +15,7 @@ from backstay.durable.shared_memory import private_directory
 from backstay.durable.state_directory import KUBE_RESTORE
 from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
+lazy from backstay.crypto.identity_files import read_age_identities
 
 _KEPT_FOR = timedelta(days=7)
 _PATTERN = "etcd-*.db.age"
@@ -47,8 +48,6 @@ def modification_time(file: Path) -> datetime:
 
 def _identities() -> Sequence[Any]:
     """The key of this user, unless the host has restarted."""
-    from backstay.crypto.identity_files import read_age_identities
-
     if (directory := private_directory()) is not None:
         file = directory / "history.key"
         with suppress(OSError):

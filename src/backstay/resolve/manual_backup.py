@@ -33,6 +33,11 @@ from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import open_store
 from backstay.sources import LIVE
 from backstay.telemetry import Progress, Reporter, SilentReporter
+lazy from backstay.backups.companions.collect import collect
+lazy from backstay.config.parser import load
+lazy from backstay.resolve.deletions import note_deletions
+lazy from backstay.resolve.destinations import Wiring
+lazy from backstay.resolve.recovery.login import configured_connection
 
 _NEW_STATE = 3
 """The state of a host is new for so many backups."""
@@ -72,9 +77,6 @@ class ManualBackup:
         self._follow_options()
 
     def _follow_configuration(self, cluster: Cluster, entry: RepositoryEntry) -> None:
-        from backstay.resolve.destinations import Wiring
-        from backstay.resolve.recovery.login import configured_connection
-
         self._connection = configured_connection(cluster, self._connection, self._access.environment)
         self.settings = Wiring.of(self._access, SilentReporter()).settings(cluster, entry)
         if foreign := _why_foreign(self._request, cluster, entry):
@@ -100,8 +102,6 @@ class ManualBackup:
             )
         companion_recipients(recipients)  # refuses a bad one
         if request.companions:
-            from backstay.backups.companions.collect import collect
-
             collect(self.settings.root, wanted, recipients)  # refuses a mistyped path
         self.settings = replace(self.settings, companions=wanted, companion_recipients=recipients)
 
@@ -156,8 +156,6 @@ class ManualBackup:
 
     def _note_deletions(self) -> None:
         if self._own_cluster is not None:
-            from backstay.resolve.deletions import note_deletions
-
             access = self._access
             note_deletions(
                 self._own_cluster, access.state_directory, lambda: reach(self._connection, root=access.root).options
@@ -177,8 +175,6 @@ class ManualBackup:
 
 def scheduled_cluster(request: BackupRequest, access: Access) -> Cluster | None:
     """The cluster of backstay.toml, if `request` asks for the very backup that a run makes. It names no repository."""
-    from backstay.config.parser import load
-
     clusters = load(access.configuration_file()).clusters
     only = next(iter(clusters)) if len(clusters) == 1 else ""
     cluster = clusters.get(request.cluster or only)

@@ -25,6 +25,7 @@ from backstay.resolve.host_root import host_root
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime import file_status, machine
+lazy from backstay.cluster.api_server import read_api_server
 
 _log = logging.getLogger(__name__)
 
@@ -364,8 +365,6 @@ def _with_last_first(
 
 def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
     """Whether the installations are only left over, such as the unit of a package. etcd writes its database at each start."""
-    from backstay.cluster.api_server import read_api_server  # slow to import, and no backup needs it
-
     if discovery.findings or discovery.server or discovery.k0s or discovery.static_pods:
         return False
     try:

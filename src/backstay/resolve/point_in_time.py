@@ -10,7 +10,6 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors.suggest import fragment
@@ -24,12 +23,16 @@ from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter, SilentReporter
 from backstay.text.times import moment_text
 from backstay.text.values import Revision
-
-if TYPE_CHECKING:  # most sources are files
-    from backstay.repository.archive.timeline import State
-    from backstay.repository.lineage.manifest import Manifest
-    from backstay.sources import Source
-    from backstay.sources.repository.saved_state import SavedState
+lazy from backstay.repository.archive.timeline import State
+lazy from backstay.repository.lineage.catalogue import read_catalogue
+lazy from backstay.repository.lineage.manifest import Manifest
+lazy from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
+lazy from backstay.sources import Source
+lazy from backstay.sources.decryption import DecryptedSource
+lazy from backstay.sources.live import LiveSource
+lazy from backstay.sources.repository.saved_state import SavedState
+lazy from backstay.sources.repository.source import RepositorySource
+lazy from backstay.sources.stored import StoredSource
 
 _REVISION_OF_BACKUP = re.compile(r"(?P<backup>(?P<lineage>[0-9a-f]{16})-[0-9]+)@(?P<revision>[0-9]{1,19})")
 _REVISION_OF_ETCD = re.compile(r"live@([1-9][0-9]{0,18})")
@@ -44,8 +47,6 @@ def opened_objects(
     Raises the errors of `Sources.open` and of `decrypted`.
     """
     if revision_of_etcd := live_revision(at):
-        from backstay.resolve.recent_history import sources_of_cluster
-
         sources, source, at = replace(sources_of_cluster(sources, source), cluster=""), "live", ""
         settings = replace(settings, at=settings.at or revision_of_etcd)
     now, problem = SystemClock().now(), None
@@ -109,8 +110,6 @@ def _after_backup(
     sources: Sources, source: str, at: str, settings: Settings, keys: Sequence[Path], opened: ExitStack
 ) -> Objects | None:
     """A revision after a backup that the archive lacks: from a later backup, or from etcd's recent history."""
-    from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
-
     if (name := _REVISION_OF_BACKUP.fullmatch(at)) is None or settings.at:
         return None
     revision = Revision(int(name["revision"]))
@@ -144,8 +143,6 @@ def name_within(end: State, own_revision: int, revision: int | None) -> str:
 
 def name_of_opened(objects: Objects) -> str:
     """The `state_name` of objects that were opened from a repository; empty if they come from etcd's recent history."""
-    from backstay.sources.repository.source import RepositorySource
-
     source = _undecrypted(objects)
     if not isinstance(source, RepositorySource):
         return ""
@@ -156,16 +153,12 @@ def name_of_opened(objects: Objects) -> str:
 
 def state_of_opened(objects: Objects) -> SavedState | None:
     """Return the state of a repository from which objects were opened, or None for other sources."""
-    from backstay.sources.repository.source import RepositorySource
-
     source = _undecrypted(objects)
     return source.state if isinstance(source, RepositorySource) else None
 
 
 def file_of_opened(objects: Objects) -> Path:
     """The file from which objects were opened."""
-    from backstay.sources.stored import StoredSource
-
     source = _undecrypted(objects)
     assert isinstance(source, StoredSource)
     return source.path
@@ -173,16 +166,11 @@ def file_of_opened(objects: Objects) -> Path:
 
 def is_live(objects: Objects) -> bool:
     """Whether objects were opened from a running etcd."""
-    from backstay.sources.live import LiveSource
-
     return isinstance(_undecrypted(objects), LiveSource)
 
 
 def label_of_opened(objects: Objects) -> str:
     """One word that tells a person which state this is: the cluster and the time of a backup, or a file; and the revision."""
-    from backstay.sources.repository.source import RepositorySource
-    from backstay.sources.stored import StoredSource
-
     source, name = _undecrypted(objects), "live"
     if isinstance(source, RepositorySource) and source.state.is_archived:
         name = f"{source.point.manifest.cluster}-archive-{source.state.time:%Y-%m-%dT%H%M%SZ}"
@@ -195,8 +183,6 @@ def label_of_opened(objects: Objects) -> str:
 
 def period_of_opened(objects: Objects, now: datetime) -> str:
     """The sentence with which "nothing found" names what was read of a repository; empty for other sources."""
-    from backstay.sources.repository.source import RepositorySource
-
     source = _undecrypted(objects)
     if not isinstance(source, RepositorySource):
         return ""
@@ -211,8 +197,6 @@ def period_of_opened(objects: Objects, now: datetime) -> str:
 
 
 def _undecrypted(objects: Objects) -> Source:
-    from backstay.sources.decryption import DecryptedSource
-
     source = objects.source
     while isinstance(source, DecryptedSource):
         source = source.encrypted
@@ -237,8 +221,6 @@ def backup_after(points: Sequence[Manifest], text: str) -> Manifest | None:
 
 
 def _later(sources: Sources, source: str, at: str, reporter: Reporter) -> Manifest | None:
-    from backstay.repository.lineage.catalogue import read_catalogue
-
     found = find_repository(source, sources.access)
     if found is None or _span(at, SystemClock().now()) is None:
         return None

@@ -13,6 +13,7 @@ from backstay.resolve.clusters import host_root
 from backstay.runtime import file_status
 from backstay.sources.live import LiveSource
 from backstay.store.quota import quota_in
+lazy from backstay.host.discovery import discover
 
 
 def quota_of(objects: Objects, source: str, environment: Mapping[str, str]) -> int | None:
@@ -25,8 +26,6 @@ def quota_of(objects: Objects, source: str, environment: Mapping[str, str]) -> i
     found = quota_in_pods(objects)
     if found is not None or not file_status.is_dir(Path(source)):
         return found
-    from backstay.host.discovery import discover
-
     etcd = discover(host_root(environment)).chosen
     if etcd is None or etcd.data_dir is None or etcd.data_dir.resolve() != Path(source).resolve():
         return None

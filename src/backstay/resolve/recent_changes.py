@@ -3,7 +3,6 @@
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cache
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.config.model import Cluster, Configuration
@@ -14,11 +13,16 @@ from backstay.resolve.recovery.configured_backups import clusters_at
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter, SilentReporter
-
-if TYPE_CHECKING:
-    from backstay.backups.agent.timer_archive import TimerArchive
-    from backstay.backups.archive.status_files import ArchiveReport
-    from backstay.backups.create.live_snapshot import ReadCluster
+lazy from backstay.backups.agent.repository_destination import RepositoryCopy
+lazy from backstay.backups.agent.service_archive import save_service_history
+lazy from backstay.backups.agent.timer_archive import TimerArchive
+lazy from backstay.backups.archive.saved_history import is_history_saved
+lazy from backstay.backups.archive.status_files import ArchiveReport
+lazy from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
+lazy from backstay.defragment.urgency import find_urgency
+lazy from backstay.resolve.deletions import note_deletions, reach_configured
+lazy from backstay.resolve.destinations import Wiring, promised_to
+lazy from backstay.runtime.workers import ThreadedWorkers
 
 Connect = Callable[[], ConnectionOptions]
 ALLOWED_BY_OPTION = "--allow-unsaved was given"
@@ -60,8 +64,6 @@ def save_before_compaction(
         if not reasons:
             continue
         if not is_saved and not _was_saved_before(cluster, own, options, revision):
-            from backstay.defragment.urgency import find_urgency
-
             why = override or find_urgency(options, SystemClock(), host_root(environment))
             if not why:
                 raise errors.COMPACTION_REFUSED.error(
@@ -75,8 +77,6 @@ def save_before_compaction(
 
 def _was_saved_before(cluster: Cluster, access: Access, options: ConnectionOptions, revision: int) -> bool:
     """Check whether an earlier run of this host has saved `revision`, so that the compaction drops no unsaved change."""
-    from backstay.backups.archive.saved_history import is_history_saved
-
     state = access.state_directory
     return is_history_saved(state, cluster.name, options, revision, clock=SystemClock(), scratch=access.scratch())
 
@@ -99,9 +99,6 @@ def _save_history(
     cluster: Cluster, access: Access, options: ConnectionOptions, reporter: Reporter
 ) -> tuple[Mapping[str, str], bool]:
     """Return the repositories that are missing changes, each with the reason, and whether another repository has them all."""
-    from backstay.backups.agent.service_archive import save_service_history
-    from backstay.backups.create.live_snapshot import read_cluster
-    from backstay.resolve.deletions import note_deletions, reach_configured
 
     @cache
     def connect() -> ConnectionOptions:
@@ -131,11 +128,6 @@ def _save_history(
 
 
 def _archive_of(cluster: Cluster, access: Access, connect: Connect) -> TimerArchive:
-    from backstay.backups.agent.repository_destination import RepositoryCopy
-    from backstay.backups.agent.timer_archive import TimerArchive
-    from backstay.resolve.destinations import Wiring, promised_to
-    from backstay.runtime.workers import ThreadedWorkers
-
     wiring = Wiring.of(access, SilentReporter())
     promised = promised_to(cluster)
     return TimerArchive(

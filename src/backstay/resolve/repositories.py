@@ -10,7 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy import random
+lazy import shutil
+lazy from urllib.parse import quote
 
 from backstay import errors
 from backstay.durable.state_directory import StateDirectory
@@ -23,21 +25,53 @@ from backstay.resolve.repository_names import Named
 from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
-
-if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read a file do not need it
-    from backstay.backups.create.host_state import WriterState
-    from backstay.blobs import BlobStore
-    from backstay.blobs.location import Location
-    from backstay.blobs.wrappers.rate_limit import Rate
-    from backstay.blobs.wrappers.retry import RetryPolicy
-    from backstay.config.model import Configuration
-    from backstay.crypto.key_services import KeyServices
-    from backstay.crypto.key_slots import AgeIdentity, SlotIdentity
-    from backstay.crypto.recovery_kit import RecoveryKit
-    from backstay.crypto.signatures import SigningKey
-    from backstay.repository.repository import Repository
-    from backstay.snapshot.opened import Unpacking
-    from backstay.telemetry import Progress
+lazy from backstay.backups.create.host_state import WriterState
+lazy from backstay.backups.deploy.deployment import deployment_name
+lazy from backstay.backups.repair.documents import repository_id
+lazy from backstay.backups.repair.recovery_kit import open_remains
+lazy from backstay.blobs import BlobStore, open_store, parse_location
+lazy from backstay.blobs.location import Location
+lazy from backstay.blobs.wrappers.cache import CachingStore, ListingCacheStore
+lazy from backstay.blobs.wrappers.rate_limit import LimitedStore, Rate
+lazy from backstay.blobs.wrappers.read_only import ReadOnlyStore
+lazy from backstay.blobs.wrappers.request_log import with_request_log
+lazy from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
+lazy from backstay.config.model import Configuration
+lazy from backstay.config.parser import load
+lazy from backstay.config.search_path import find
+lazy from backstay.crypto.identity_files import is_ssh_key
+lazy from backstay.crypto.key_services import IDENTITY_WORD, KeyServices
+lazy from backstay.crypto.key_slots import AgeIdentity, SlotIdentity, read_identities
+lazy from backstay.crypto.pasted_keys import age_identities_in
+lazy from backstay.crypto.recovery_kit import RecoveryKit, kits_in
+lazy from backstay.crypto.signatures import SigningKey
+lazy from backstay.durable import LocalDisk, scratch_place
+lazy from backstay.durable.mounts import require_mounted
+lazy from backstay.durable.unsupported_operations import warn
+lazy from backstay.repository import object_names
+lazy from backstay.repository.damage_reports import DamageReports
+lazy from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
+lazy from backstay.repository.object_names import RUNS
+lazy from backstay.repository.repository import Repository, open_repository
+lazy from backstay.repository.retention.pins import explaining_sweeps
+lazy from backstay.resolve.hints import (
+    TriedKeys,
+    explain_location,
+    explain_missing_key,
+    explain_signing_key,
+    name_repositories_in_bucket,
+)
+lazy from backstay.resolve.lost_repository import explain_lost_repository, lost_repository
+lazy from backstay.resolve.saved_credentials import (
+    CREDENTIALS,
+    deployments_using,
+    describe_origin,
+    for_storage,
+    own_variable,
+    with_saved_variables,
+)
+lazy from backstay.snapshot.opened import Unpacking
+lazy from backstay.telemetry import Progress
 
 _CHECKED = "checked-manifests"
 
@@ -99,8 +133,6 @@ class Access:
 
     def for_recovery(self, root: Path) -> Access:
         """The access on the host at `root`, with the settings of backstay that its units have, such as an identity."""
-        from backstay.resolve.saved_credentials import with_saved_variables
-
         access = replace(self, recovered_root=root)
         saved = with_saved_variables({}, access._variable_files())
         own = {name: text for name, text in saved.items() if name.startswith("BACKSTAY_") and "_SFTP_" not in name}
@@ -113,14 +145,10 @@ class Access:
 
     def configuration_file(self) -> Path:
         """The path of backstay.toml. Raises `CONFIGURATION_NOT_FOUND`."""
-        from backstay.config.search_path import find
-
         return find(self.config, self.environment, Path())
 
     def find_configuration(self) -> Configuration | None:
         """The content of backstay.toml, for a command that also works without one, or with a mistake in it."""
-        from backstay.config.parser import load
-
         with suppress(errors.BackstayError, OSError):
             return self.configuration or load(self.configuration_file())
         return None
@@ -134,14 +162,10 @@ class Access:
         variables = self._with_saved(location)
         if not any(OWN_VARIABLE in name for name in variables):
             return variables
-        from backstay.resolve.saved_credentials import for_storage
-
         return for_storage(variables, self.storage_name(location))
 
     def storage_name(self, location: str | Location) -> str:
         """The name of the repository at `location` in backstay.toml; empty if it has none."""
-        from backstay.blobs import parse_location
-
         where = parse_location(location) if isinstance(location, str) else location
         configuration = self.find_configuration()
         entries = configuration.repositories.values() if configuration is not None else ()
@@ -150,17 +174,12 @@ class Access:
     def _with_saved(self, location: str | Location) -> Mapping[str, str]:
         if not (files := self.credential_files(location)):
             return self.environment
-        from backstay.resolve.saved_credentials import with_saved_variables
-
         return with_saved_variables(self.environment, files, is_configured=bool(self.storage_name(location)))
 
     def credential_files(self, location: str | Location) -> list[Path]:
         """The files from which `credentials` come."""
         if not (files := self._variable_files()):
             return []
-        from backstay.blobs import parse_location
-        from backstay.resolve.saved_credentials import deployments_using
-
         where = parse_location(location) if isinstance(location, str) else location
         names = deployments_using(configuration, where) if (configuration := self.find_configuration()) else []
         if self.is_given:
@@ -172,9 +191,6 @@ class Access:
         """The environment, completed by the variables that were saved for the units of `cluster`."""
         if not (files := self._variable_files()):
             return self.environment
-        from backstay.backups.deploy.deployment import deployment_name
-        from backstay.resolve.saved_credentials import with_saved_variables
-
         return with_saved_variables(self.environment, (file for file in files if file.stem == deployment_name(cluster)))
 
     def _variable_files(self) -> list[Path]:
@@ -196,9 +212,6 @@ class Access:
 
     def identities_by_file(self) -> dict[str, Sequence[AgeIdentity]]:
         """The identities under the name of their file or variable. Raises `IDENTITY_INVALID`."""
-        from backstay.crypto.identity_files import is_ssh_key
-        from backstay.crypto.key_slots import read_identities
-
         found: dict[str, Sequence[AgeIdentity]] = {
             name: () if is_ssh_key(text) else read_identities(text, name)  # an SSH key opens no repository
             for name, text in given_identities(self.identity_files, self.environment)
@@ -213,8 +226,6 @@ class Access:
         """The recovery kits among the given identities."""
         if self.given or not self.is_given:
             return []
-        from backstay.crypto.recovery_kit import kits_in
-
         return [kit for _, text in given_identities(self.identity_files, self.environment) for kit in kits_in(text)]
 
     def unpacking(
@@ -237,9 +248,6 @@ class Access:
 
     def scratch(self, given: Path | None = None) -> Path:
         """The directory for temporary files: `given`, the configured one, or the usual one. A missing disk stops no backup."""
-        from backstay.durable import scratch_place
-        from backstay.durable.unsupported_operations import warn
-
         if given is not None:
             return given
         configuration = self.find_configuration()
@@ -256,15 +264,11 @@ class Access:
 
     def services(self, location: str) -> KeyServices:
         """The key services of the repository at `location`."""
-        from backstay.crypto.key_services import KeyServices
-
         return KeyServices(self._with_saved(location))
 
     @property
     def asks_services(self) -> bool:
         """Whether the user wants key services to decrypt backups, with the identity `kms`."""
-        from backstay.crypto.key_services import IDENTITY_WORD
-
         files = self.identity_files or (self.environment.get("BACKSTAY_IDENTITY", ""),)
         return IDENTITY_WORD in files
 
@@ -273,8 +277,6 @@ def _rate(kibibytes: int | None) -> Rate | None:
     """A limit in KiB per second, like in restic."""
     if kibibytes is None:
         return None
-    from backstay.blobs.wrappers.rate_limit import Rate
-
     return Rate(kibibytes << 10, SystemClock())
 
 
@@ -283,20 +285,11 @@ def opened_store(
     location: str | Location, access: Access, retry_policy: RetryPolicy | None = None, *, read_only: bool = False
 ) -> Iterator[BlobStore]:
     """The store at `location`, with the credentials and speed limits of `access`. Calls to a remote store are repeated."""
-    import random
-
-    from backstay.blobs import open_store, parse_location
-    from backstay.blobs.wrappers.read_only import ReadOnlyStore
-    from backstay.blobs.wrappers.request_log import with_request_log
-    from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
-
     where = parse_location(location) if isinstance(location, str) else location
     with _naming_origin(where, access):
         opened = open_store(where, access.credentials(where))
     with _naming_origin(where, access, opened.location), closing(with_request_log(opened)) as store:
         if access.upload is not None or access.download is not None:
-            from backstay.blobs.wrappers.rate_limit import LimitedStore
-
             store = LimitedStore(store, upload=access.upload, download=access.download)
         if where.scheme != "file":
             store = RetryingStore(store, SystemClock(), random.Random(), retry_policy or RetryPolicy())
@@ -312,8 +305,6 @@ def _naming_origin(where: Location, access: Access, only_of: str = "") -> Iterat
     try:
         yield
     except errors.StorageDenied as problem:
-        from backstay.resolve.saved_credentials import CREDENTIALS, describe_origin, own_variable
-
         names = CREDENTIALS.get(where.scheme, ())
         own = [own_variable(name, access.storage_name(where)) for name in names]
         files = access.credential_files(where)
@@ -330,9 +321,6 @@ def opened_destination(
 
     `opened_repository` needs no such check, because an empty mount point has no repository.
     """
-    from backstay.blobs import parse_location
-    from backstay.durable.mounts import require_mounted
-
     if (where := parse_location(location)).scheme == "file":
         require_mounted(where.path)
     return opened_store(location, access, retry_policy)
@@ -369,12 +357,6 @@ def opened_repository(
     Suggested commands call the repository by its `name` in the configuration, if it has one.
     A forwarding note is reported, unless the caller sets `reports_forwarding` to False and reports it later.
     """
-    from backstay.blobs import parse_location
-    from backstay.blobs.wrappers.read_only import ReadOnlyStore
-    from backstay.repository.damage_reports import DamageReports
-    from backstay.repository.repository import open_repository
-    from backstay.repository.retention.pins import explaining_sweeps
-
     with _known_as(name, location, access), opened_store(location, access, retry_policy) as writable:
         store = ReadOnlyStore(writable) if read_only else writable
         services = access.services(location)
@@ -395,8 +377,6 @@ def opened_repository(
                 repository = open_repository(source, identities, services=services)
             repository.store = repository.pin_store = store
         except errors.BackstayError as problem:
-            from backstay.resolve.hints import explain_location, name_repositories_in_bucket
-
             explain_location(problem, location, may_be_new=not (read_only or reads_only_new or name or access.named))
             name_repositories_in_bucket(problem, location, access.credentials(location))
             explain_loss(problem, location, store, access)
@@ -421,16 +401,10 @@ def opened_repository(
         if not access.is_given:  # with a key of the user, success must prove that this key opens the backup
             seen.lend_epochs(repository)
         if cache is not None and repository.is_sealed and parse_location(location).scheme != "file":
-            from backstay.blobs.wrappers.cache import CachingStore
-            from backstay.repository import object_names
-
             # These objects never change, and each read checks their seal or signature.
             repository.store = CachingStore(store, cache, (object_names.RUNS, object_names.MANIFESTS))
         documents = StateDirectory(access.state_directory).status_cache(repository.id)
         if reads_only_new and parse_location(location).scheme != "file":
-            from backstay.blobs.wrappers.cache import ListingCacheStore
-            from backstay.repository.object_names import RUNS
-
             with suppress(OSError):
                 access.state_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             repository.store = ListingCacheStore(store, documents, uncached=() if repository.is_sealed else (RUNS,))
@@ -445,13 +419,9 @@ def opened_repository(
                 seen.note_key_use(SystemClock().now())
         except errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged:
             if reads_only_new:  # a faulty transfer must not stay in the cache
-                import shutil
-
                 shutil.rmtree(documents, ignore_errors=True)
             raise
         except errors.SigningKeyInvalid as problem:
-            from backstay.resolve.hints import explain_signing_key
-
             if not access.is_state_given:
                 explain_signing_key(problem, repository.id, str(machine.system_state()), access.environment)
             raise
@@ -464,16 +434,12 @@ def explain_loss(problem: errors.BackstayError, location: str, store: BlobStore,
     """Add the advice for a destroyed repository to `problem`, if `store` is empty although this host has had backups in it."""
     if not isinstance(problem, errors.RepositoryMissing | errors.StorageAbsent):
         return
-    from backstay.resolve.lost_repository import explain_lost_repository
-
     if (lost := remembered_repository(location, store, access)) is not None:
         explain_lost_repository(problem, access.storage_name(location), lost)
 
 
 def remembered_repository(location: str, store: BlobStore, access: Access) -> Repository | None:
     """Return the documents that this host has kept of the configured repository in `store`, if it has written backups there."""
-    from backstay.resolve.lost_repository import lost_repository
-
     configuration, name = access.find_configuration(), access.storage_name(location)
     if configuration is None or not name:
         return None
@@ -483,15 +449,9 @@ def remembered_repository(location: str, store: BlobStore, access: Access) -> Re
 @contextmanager
 def _unchanged_from_cache(store: BlobStore, location: str, access: Access) -> Iterator[BlobStore]:
     """`store`, but a listed document of a remote storage is read again only if its size or its time has changed."""
-    from backstay.blobs import parse_location
-
     if parse_location(location).scheme == "file":
         yield store
         return
-    import shutil
-
-    from backstay.blobs.wrappers.cache import ListingCacheStore
-
     directory = StateDirectory(access.state_directory).status_cache("trust")
     try:
         yield ListingCacheStore(store, directory)
@@ -514,12 +474,6 @@ def _remains(store: BlobStore, access: Access) -> Repository | None:
     kits = access.kits()
     if not kits:
         return None
-    from backstay.backups.repair.documents import repository_id
-    from backstay.backups.repair.recovery_kit import open_remains
-    from backstay.crypto.pasted_keys import age_identities_in
-    from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
-    from backstay.repository.repository import open_repository
-
     try:
         damage = read_catalogue(open_repository(store, ())).damage
         if not any(isinstance(problem, BROKEN) for problem in damage):
@@ -539,8 +493,6 @@ def _remains(store: BlobStore, access: Access) -> Repository | None:
 
 def explain_key(problem: errors.BackstayError, access: Access, *, has_read: bool, has_asked: bool) -> None:
     """Complete the error `KEY_UNAVAILABLE` with what was tried; see `TriedKeys`."""
-    from backstay.resolve.hints import TriedKeys, explain_missing_key
-
     configured = access.named.entry.identity if access.named is not None else None
     tried = TriedKeys(
         access.identity_files, access.environment, configured,
@@ -593,10 +545,6 @@ def _require_known_to_kit(access: Access, repository: Repository) -> None:
 
 def full_location(location: str, access: Access) -> str:
     """`location` as it can be typed on any machine: an absolute path, or a bucket with its server."""
-    from urllib.parse import quote
-
-    from backstay.blobs import parse_location
-
     where = parse_location(location)
     if where.scheme == "file":
         return os.path.abspath(where.path)
@@ -614,9 +562,6 @@ def state_of(access: Access, repository: Repository, key: SigningKey | None = No
 
 def state_at(access: Access, repository_id: str, location: str, key: SigningKey | None = None) -> WriterState:
     """As `state_of`, for a repository that cannot be opened yet."""
-    from backstay.backups.create.host_state import WriterState
-    from backstay.durable import LocalDisk
-
     return WriterState(access.state_directory, repository_id, LocalDisk(), key).at(location)
 
 
@@ -625,8 +570,6 @@ def remember_trust(access: Access, repository: Repository) -> None:
 
     Ignores errors, because the trust has already changed.
     """
-    from backstay.repository.repository import open_repository
-
     with suppress(errors.BackstayError):
         state_of(access, repository).see_trust(open_repository(repository.store, ()))
 

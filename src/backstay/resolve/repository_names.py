@@ -8,16 +8,17 @@ import os
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors.suggest import advice, fragment
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.runtime import file_status
 from backstay.text.encoding import decode_text
-
-if TYPE_CHECKING:  # loaded when a name is looked up: most sources are files
-    from backstay.config.model import Cluster, Configuration, RepositoryEntry
+lazy from backstay.blobs.hints import translated
+lazy from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
+lazy from backstay.config.parser import load
+lazy from backstay.config.problems import nearest
+lazy from backstay.config.search_path import candidates, find
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,14 +40,8 @@ def look_up(
     """
     if not text or "/" in text or text in (".", "..") or text.startswith("::"):
         return None
-    if ":" in text:
-        from backstay.blobs.hints import translated
-
-        if translated(text):  # a location in the syntax of another program, such as s3:bucket
-            return None
-    from backstay.config.model import Form
-    from backstay.config.parser import load
-
+    if ":" in text and translated(text):  # a location in the syntax of another program, such as s3:bucket
+        return None
     is_there = file_status.exists(directory / text)
     if (file := configuration_file(config, environment, directory)) is None:
         return None
@@ -74,17 +69,12 @@ def look_up(
 
 def configuration_file(config: str, environment: Mapping[str, str], directory: Path) -> Path | None:
     """The file that `config` or a variable names, else the first in the usual places. Raises `CONFIGURATION_NOT_FOUND`."""
-    from backstay.config.search_path import candidates, find
-
     if config or environment.get("BACKSTAY_CONFIG"):
         return find(config, environment, directory)
     return next((path for path in candidates(environment, directory) if os.path.isfile(path)), None)
 
 
 def _unknown(text: str, configuration: Configuration, file: Path) -> errors.BackstayError:
-    from backstay.config.model import Form
-    from backstay.config.problems import nearest
-
     names = [name for name, entry in configuration.repositories.items() if entry.form is Form.REPOSITORY]
     better = nearest(text, names)
     if text in configuration.clusters:
@@ -129,8 +119,6 @@ def named_cluster(configuration: Configuration, name: str, file: Path) -> Cluste
             why=f"the clusters in the configuration: {names}",
             next_step="add the name of one of these clusters to the command",
         )
-    from backstay.config.problems import nearest
-
     better = nearest(name, list(configuration.clusters))
     raise errors.USAGE.error(
         f"the configuration has no cluster {name!r}",

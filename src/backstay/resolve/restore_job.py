@@ -5,7 +5,7 @@ import os
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.restore.pin import kept_from_deletion
@@ -30,10 +30,11 @@ from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore.plan import DEFAULT_BUMP, bump_after
 from backstay.telemetry import Progress, Reporter
 from backstay.text.escapes import escaped
-
-if TYPE_CHECKING:
-    from backstay.resolve.copy_choice import CopyChoice
-    from backstay.snapshot.save.offline import StoredReport
+lazy from backstay.repository.record.segments import read_record
+lazy from backstay.resolve.copy_choice import CopyChoice
+lazy from backstay.resolve.snapshot_restore import give_to_etcd
+lazy from backstay.snapshot.restore.source_check import data_directory_of
+lazy from backstay.snapshot.save.offline import StoredReport, save_stored
 
 
 class StateToRestore(NamedTuple):
@@ -106,8 +107,6 @@ def _highest_known_revision(chosen: ChosenState) -> int:
             if (facts := readable_facts(repository, point)) is not None:
                 revisions.append(facts.revision)
     if len(revisions) < len(last):
-        from backstay.repository.record.segments import read_record
-
         revisions += [entry.revision or 0 for entry in read_record(repository, cluster).entries]
     return max(revisions, default=0)
 
@@ -133,8 +132,6 @@ def restore_state(
     ) as watched:
         restored = restore(chosen.point, plan, disk=LocalDisk(), clock=clock, entropy=os.urandom, progress=watched)
         if plan.directory is not None:
-            from backstay.resolve.snapshot_restore import give_to_etcd
-
             give_to_etcd(plan.directory.targets, plan.directory.parent)
         if then is not None:
             then()
@@ -143,8 +140,6 @@ def restore_state(
 
 def copy_snapshot(source: Path, target: Path, unpacking: Unpacking, progress: Progress) -> StoredReport:
     """Unpack and verify the file `source`, and write it as the snapshot `target`. Raises as a restore of a backup does."""
-    from backstay.snapshot.save.offline import save_stored
-
     refuse_existing_file(target)
     unpacking = replace(unpacking, progress=progress)
     return save_stored(source, target, unpacking=unpacking, skip_hash_check=False, disk=LocalDisk(), progress=progress)
@@ -160,8 +155,6 @@ def without_skip_hash_check(source: Path) -> Iterator[None]:
         problem.next_step = advice("use another copy of this snapshot; `{}` would restore the damage too", unchecked)
         raise
     except errors.TrailerMissing as problem:
-        from backstay.snapshot.restore.source_check import data_directory_of
-
         problem.what = "the file does not end with the SHA-256 of a snapshot"
         if (directory := data_directory_of(source)) is not None:
             whole = suggest(OWN, "backstay snapshot restore {} --data-dir NEW", directory)

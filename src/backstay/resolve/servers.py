@@ -9,7 +9,6 @@ from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from random import SystemRandom
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.durable import LocalDisk, scratch_directory, translated, write_durable
@@ -24,11 +23,13 @@ from backstay.store.durable import StoreOptions
 from backstay.store.durable.open import check_keys
 from backstay.store.state import StoreState
 from backstay.text.values import Revision
-
-if TYPE_CHECKING:  # loaded only to serve a backup
-    from backstay.repository.points.reader import PointReader
-    from backstay.snapshot.opened import OpenedStore, Unpacking
-    from backstay.telemetry import Progress
+lazy from backstay.backups.restore.temporary_snapshot import open_private
+lazy from backstay.cluster.certificates import generate
+lazy from backstay.cluster.certificates.layout import LOOPBACK_HOSTS, SERVER
+lazy from backstay.repository.points.reader import PointReader
+lazy from backstay.snapshot.opened import OpenedStore, Unpacking, open_store
+lazy from backstay.snapshot.read_only_state import view_file, view_state
+lazy from backstay.telemetry import Progress
 
 _DIRECTORY_MODE, _KEY_MODE = 0o700, 0o600
 _YEAR = 365
@@ -64,8 +65,6 @@ def open_backup(
     An uncompressed file is not copied until a client requests a snapshot. Raises `LISTENING_FAILED`,
     `SERVER_CERTIFICATE_UNUSABLE`, what `open_store` raises, and what `view_state` raises.
     """
-    from backstay.snapshot.opened import open_store
-
     _refuse_joining(settings)
     store = open_store(source, refuse_in_use=False, unpacking=unpacking)
     file = store.path / MEMBER / SNAP / DATABASE if file_status.is_dir(store.path) else store.place
@@ -86,8 +85,6 @@ def open_point_server(
     First rebuilds and verifies the backup in an unnamed file in `scratch`. The repository is not needed afterwards.
     Raises what `open_backup` and `open_private` raise.
     """
-    from backstay.backups.restore.temporary_snapshot import open_private
-
     _refuse_joining(settings)
     # Revisions after the backup come from the archive.
     later = at_revision if point.newest_revision > point.facts.revision else None
@@ -109,8 +106,6 @@ def _serve_store(
     settings: ServerSettings, store: OpenedStore, file: Path, at_revision: int | None, keys: StoreOptions | None
 ) -> OpenedServer:
     """A server of `store`. When the server is closed, it closes the store too."""
-    from backstay.snapshot.read_only_state import view_file, view_state
-
     clock, options = SystemClock(), keys or StoreOptions()
     held = ExitStack()
     held.callback(store.close)
@@ -158,9 +153,6 @@ def _with_certificate(settings: ServerSettings, directory: Path, clock: Clock) -
     """
     if not _makes_certificate(settings):
         return settings
-    from backstay.cluster.certificates import generate  # slow to import, and few users set --auto-tls
-    from backstay.cluster.certificates.layout import LOOPBACK_HOSTS, SERVER
-
     certificate, key_file = directory / "cert.pem", directory / "key.pem"
     if not (file_status.exists(certificate) and file_status.exists(key_file)):
         with translated(directory):

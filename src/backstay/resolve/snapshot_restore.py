@@ -14,6 +14,7 @@ from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, RestoreR
 from backstay.snapshot.restore.directories import refuse_occupied_targets
 from backstay.snapshot.roll_forward.report import RollForward
 from backstay.telemetry import Progress
+lazy from backstay.snapshot.roll_forward.source import open_rolled_source
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,8 +53,6 @@ def restore_directories(
                 snapshot_restore.open_source(source, skip_hash_check=skip_hash_check, unpacking=unpacking)
             )
         else:
-            from backstay.snapshot.roll_forward.source import open_rolled_source
-
             rolled = stack.enter_context(
                 open_rolled_source(source, log_of, skip_hash_check=skip_hash_check, unpacking=unpacking)
             )

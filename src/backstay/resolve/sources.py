@@ -18,7 +18,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors import FormatError, OtherDatabase
@@ -42,12 +41,13 @@ from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import lacks_its_log
 from backstay.snapshot.opened.file_type import last_resort, other_copy
 from backstay.telemetry import Reporter, SilentReporter
-
-if TYPE_CHECKING:
-    from backstay.etcd.client import Client
-    from backstay.resolve.chosen_state import ChosenState
-    from backstay.resolve.copy_choice import CopyChoice
-    from backstay.sources import Source
+lazy from backstay.etcd.client import Client
+lazy from backstay.repository.retention.pins import reserved
+lazy from backstay.resolve.chosen_state import ChosenState, choose_state, report_state, report_unread
+lazy from backstay.resolve.copy_choice import CopyChoice, choose_copy
+lazy from backstay.sources import Source
+lazy from backstay.sources.open import LIVE, is_repository_text, open_direct
+lazy from backstay.sources.repository.open import open_state
 
 NO_CACHE = "none"
 
@@ -81,8 +81,6 @@ class Sources:
 
     def of_all_copies(self, at: str, reporter: Reporter, *, accepts_older: bool = True) -> Sources:
         """These options with the `copies` for `at`, as `choose_copy` takes it. Raises the errors of `repository_of`."""
-        from backstay.resolve.copy_choice import choose_copy
-
         access = self.access
         default = repository_of(at, configured_repositories(access.config, access.environment), access, self.cluster)
         cache = self.cache_directory(access)
@@ -127,8 +125,6 @@ class Sources:
     @contextmanager
     def chosen_state(self, source: str, reporter: Reporter, at: str = "") -> Iterator[ChosenState]:
         """Open the repository `source`, and choose the state for `at`. Raises the errors of `choose_state`."""
-        from backstay.resolve.chosen_state import choose_state
-
         found = find_repository(source, self.access)
         assert found is not None
         location, point, access = found
@@ -143,8 +139,6 @@ class Sources:
 
     def report_omissions(self, source: str, reporter: Reporter) -> None:
         """Report the newest changes that cannot be read, for a command that reads the whole history of the repository `source`."""
-        from backstay.resolve.chosen_state import report_unread
-
         with self.chosen_state(source, SilentReporter()) as chosen:
             report_unread(chosen, reporter)
             if chosen.omissions:
@@ -152,8 +146,6 @@ class Sources:
 
     def connect(self, reporter: Reporter) -> Client:
         """A client of the running etcd that the connection options name; the caller closes it. Raises the errors of `reach`."""
-        from backstay.etcd.client import Client
-
         root = host_root(self.access.environment)
         return Client(reach_and_report(self.complete(self.connection), reporter, root=root).options)
 
@@ -167,8 +159,6 @@ class Sources:
 
     @contextmanager
     def _opened(self, source: str, reporter: Reporter, at: str, revision: int) -> Iterator[Source]:
-        from backstay.sources.open import LIVE, open_direct
-
         if source == LIVE and self.live_snapshot is not None:
             with open_direct(str(self.live_snapshot)) as snapshot:
                 yield snapshot
@@ -202,10 +192,6 @@ class Sources:
             ):
                 yield opened
             return
-        from backstay.repository.retention.pins import reserved
-        from backstay.resolve.chosen_state import report_state, report_unread
-        from backstay.sources.repository.open import open_state
-
         _, point, access = found
         with (
             self.chosen_state(source, reporter, at) as chosen,
@@ -240,8 +226,6 @@ def has_several_backups(source: str, access: Access) -> bool:
 
 def find_repository(source: str, access: Access) -> tuple[str, str, Access] | None:
     """Location, backup (or empty) and access of the repository that `source` names; None for other sources."""
-    from backstay.sources.open import LIVE
-
     if source == LIVE or is_bucket_snapshot(source, access):
         return None
     whole = _location(source, access)
@@ -258,8 +242,6 @@ def find_repository(source: str, access: Access) -> tuple[str, str, Access] | No
 
 
 def _location(text: str, access: Access) -> tuple[str, Access] | None:
-    from backstay.sources.open import is_repository_text
-
     _, has_scheme, rest = text.partition("://")
     if has_scheme:
         # Only an `@` in the path separates the name of a backup. An `@` before the host separates the name of the user.

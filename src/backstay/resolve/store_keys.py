@@ -3,13 +3,13 @@
 import re
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay.resolve.decryption_keys import read_text
-
-if TYPE_CHECKING:  # imports the slow package `cryptography`, and most commands decrypt nothing
-    from backstay.sources import Source
-    from backstay.store.encryption import Sealing
+lazy from backstay.kube.encryption.store_encryption import read_sealing
+lazy from backstay.sources import Source
+lazy from backstay.sources.decryption import DecryptedSource
+lazy from backstay.store.encryption import Sealing
+lazy from backstay.store.encryption.key_file import read_key_file
 
 _SHARED = 0o077
 _CONFIGURATION = re.compile(r"^\s*\{|^\s*\"?(apiVersion|kind|resources)\"?\s*:", re.MULTILINE)
@@ -23,11 +23,7 @@ def read_store_keys(path: Path) -> Sealing:
 def keys_from(text: str, where: str) -> Sealing:
     """The keys in `text`, which was read from `where`. Raises `ENCRYPTION_CONFIG_INVALID`, `KMS_PLUGIN_FAILED`."""
     if is_configuration(text):
-        from backstay.kube.encryption.store_encryption import read_sealing
-
         return read_sealing(text, where)
-    from backstay.store.encryption.key_file import read_key_file
-
     return read_key_file(text, where)
 
 
@@ -46,8 +42,6 @@ def decrypted(source: Source, files: Iterable[Path]) -> Source:
 
     Raises the errors of `read_store_keys`.
     """
-    from backstay.sources.decryption import DecryptedSource
-
     for file in files:
         source = DecryptedSource(source, read_store_keys(file).open)
     return source

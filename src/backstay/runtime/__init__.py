@@ -1,14 +1,12 @@
-"""What every package needs from Python and the process: clocks, child processes, lazy imports, the Rust extension.
+"""What every package needs from Python and the process: clocks, child processes and the Rust extension.
 
 child_processes  starts other programs, and backstay's own modules
 child_cleanup    cleans up after a parent that was killed
 clock            the time, as a parameter
 closeable        base classes for `with` and `async with`
 kubelet_settings reads the flags and the configuration of a host's kubelet
-lazy_imports     imports the names of a package on first use
 malloc           returns freed memory to the system
 native           loads the Rust extension
-quick_dataclass  a `dataclass` that is faster to define
 signals          turns signals into exceptions
 sudo_path        the programs that sudo does not find
 wait             polls until a deadline

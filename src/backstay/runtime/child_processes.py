@@ -10,6 +10,8 @@ import signal
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+lazy import ctypes
+lazy import shutil
 
 from backstay.runtime.machine import SANDBOX_VARIABLE
 
@@ -79,8 +81,6 @@ def send_signal(descriptor: int, number: signal.Signals) -> None:
 
 
 def _system_call(number: int, *arguments: int | None) -> int:
-    import ctypes
-
     result = int(ctypes.CDLL(None, use_errno=True).syscall(number, *arguments))
     if result < 0:
         code = ctypes.get_errno()
@@ -90,8 +90,6 @@ def _system_call(number: int, *arguments: int | None) -> int:
 
 def program_of(arguments: Sequence[str], python: str) -> tuple[str, ...]:
     """The command that starts this program from systemd, which does not search PATH. `arguments` is `sys.argv`."""
-    import shutil
-
     if arguments[0].endswith("__main__.py"):
         return (python, "-P", "-m", "backstay")  # -P: root must import nothing from the unit's working directory
     return (os.path.abspath(shutil.which(arguments[0]) or arguments[0]),)

@@ -11,6 +11,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+lazy import yaml
+
 from backstay.text.encoding import decode_text
 
 _CONFIGURATIONS = (
@@ -92,8 +94,6 @@ def _texts(root: Path, patterns: Sequence[str]) -> Iterator[str]:
 def _field_in(text: str, field: str) -> object:
     if field not in text:
         return None
-    import yaml  # slow to import
-
     with contextlib.suppress(yaml.YAMLError, ValueError, RecursionError):
         document = next(yaml.safe_load_all(text.expandtabs()), None)
         if isinstance(document, dict):

@@ -4,6 +4,7 @@ By default, glibc returns it too early in a busy server, which needs it again at
 """
 
 from typing import Any
+lazy import ctypes
 
 KEPT_BYTES = 16 << 20
 """How much freed memory is kept: enough for the pieces of a file in transfer."""
@@ -34,6 +35,4 @@ def give_memory_back() -> None:
 
 def _c_function(name: str) -> Any:
     """A function of the C library; None if it does not exist, as outside glibc."""
-    import ctypes
-
     return getattr(ctypes.CDLL(None), name, None)

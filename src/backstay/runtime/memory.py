@@ -5,6 +5,7 @@ import errno
 import os
 from collections.abc import Iterator
 from pathlib import Path
+lazy import ctypes
 
 HIGHEST_OOM_SCORE = 1000
 _CLOSE_ON_EXEC = 1
@@ -23,8 +24,6 @@ def create_in_memory(name: str) -> int:
     """
     if hasattr(os, "memfd_create"):
         return os.memfd_create(name)
-    import ctypes
-
     create = getattr(ctypes.CDLL(None, use_errno=True), "memfd_create", None)
     if create is None:
         raise OSError(errno.ENOSYS, "this system cannot keep a file in memory")

@@ -9,10 +9,9 @@ Everything in the extension also exists in Python. `BACKSTAY_NATIVE=0` turns the
 
 import importlib
 import os
-from typing import TYPE_CHECKING
+lazy from importlib import resources
 
-if TYPE_CHECKING:
-    from backstay import _native as extension
+lazy from backstay import _native as extension
 
 __all__ = ["IMPLEMENTATION", "SWITCH", "absent", "extension", "slowness_note"]
 
@@ -29,8 +28,6 @@ def _load() -> str | None:
     try:
         globals()["extension"] = importlib.import_module("backstay._native")
     except ModuleNotFoundError:
-        from importlib import resources
-
         try:
             return (resources.files("backstay") / _NOTE).read_text("utf-8").strip()
         except FileNotFoundError:

@@ -42,6 +42,7 @@ from backstay.store.state import StoreState
 from backstay.store.tokens import SimpleTokens, TokenProvider
 from backstay.text.go_syntax import duration
 from backstay.text.values import hex_id
+lazy from backstay.store.tokens.jwt import SignedTokens
 
 _LARGEST_KEY_FILE = 1 << 20
 
@@ -248,8 +249,6 @@ def _compaction(settings: ServerSettings, clock: Clock) -> AutoCompaction | None
 def _tokens(settings: ServerSettings, clock: Clock) -> TokenProvider:
     if settings.auth_token == "simple":
         return SimpleTokens(clock, SystemRandom(), ttl_seconds=settings.auth_token_seconds)
-    from backstay.store.tokens.jwt import SignedTokens  # its cryptography is slow to import
-
     options = settings.auth_token_options
     try:
         lifetime = {"ttl_seconds": duration(options["ttl"])} if "ttl" in options else {}

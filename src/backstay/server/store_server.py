@@ -20,6 +20,8 @@ from backstay.server.identity import MemberIdentity
 from backstay.server.listeners.frontend import ChosenTransport, Frontend, Unservable
 from backstay.server.listeners.listener import Listener
 from backstay.telemetry.log import fields
+lazy from backstay.server.grpcio.frontend import GrpcioFrontend
+lazy from backstay.server.native import NativeFrontend
 
 _log = logging.getLogger(__name__)
 
@@ -112,14 +114,10 @@ def _open_frontend(
 ) -> tuple[Frontend, ChosenTransport]:
     why = native.absent if options.native else "grpcio was requested"
     if why is None:
-        from backstay.server.native import NativeFrontend
-
         try:
             return NativeFrontend(handler, journal, options.identity, options.listeners, options.calls, sockets), NATIVE
         except Unservable as problem:
             why = str(problem)
-    from backstay.server.grpcio.frontend import GrpcioFrontend  # its import takes a third of a server's start time
-
     return GrpcioFrontend(
         handler, journal, options.identity, options.listeners, options.calls, sockets
     ), ChosenTransport("grpcio", why)

@@ -7,7 +7,6 @@ Elements that cannot be decoded become findings, even if etcd would ignore them.
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from backstay.errors import FormatError, findings
 from backstay.errors.findings import Finding, FindingKind, Severity
@@ -17,9 +16,7 @@ from backstay.formats.membership import ConfState, Member
 from backstay.formats.record_scan import stored_compact_revision
 from backstay.formats.schema import Alarm, Lease
 from backstay.text.values import MemberId, Revision
-
-if TYPE_CHECKING:
-    from backstay.snapshot.opened import OpenedStore
+lazy from backstay.snapshot.opened import OpenedStore
 
 MAX_FINDINGS = 100
 

@@ -14,6 +14,7 @@ from backstay.formats.hashkv import CURRENT_RULE, EMPTY_HASH, HashKV, HashRule
 from backstay.runtime import native
 from backstay.snapshot.opened import OpenedStore
 from backstay.text.values import Revision
+lazy from backstay.snapshot import native_walk
 
 _CHUNK_BYTES = 32 << 20
 """Chunks are large, because after each chunk the thread must wait for the GIL. The main thread holds the GIL for milliseconds."""
@@ -86,7 +87,5 @@ def hash_kv_of(store: OpenedStore, at: Revision, rule: HashRule = CURRENT_RULE) 
 
 def hash_kv_at(store: OpenedStore, at: Revision, compact_revision: Revision, rule: HashRule) -> HashKV:
     """Like `hash_kv_of`, but does not check the revisions. `compact_revision` may be higher than the store's own."""
-    from backstay.snapshot import native_walk  # imported late, so that the SHA-256 of a file can begin first
-
     found = None if native.absent else native_walk.hash_kv(store, at, compact_revision, rule)
     return found or hashkv.hash_kv(store.pages, at, compact_revision, rule)

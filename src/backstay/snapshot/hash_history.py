@@ -8,16 +8,13 @@ import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay.durable import LocalDisk, is_temporary, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors import BackstayError
 from backstay.text.typed_json import from_json, to_json
 from backstay.text.values import ClusterId, MemberId, hex_id
-
-if TYPE_CHECKING:
-    from backstay.etcd.stored_hashes import Agreement
+lazy from backstay.etcd.stored_hashes import Agreement
 
 _log = logging.getLogger(__name__)
 

@@ -18,6 +18,7 @@ from backstay.snapshot.hash import BackgroundDigest
 from backstay.snapshot.inspection import Inspection, Trailer
 from backstay.snapshot.opened import OpenedStore
 from backstay.telemetry import Progress, SilentProgress
+lazy from backstay.snapshot import native_walk, walk
 
 __all__ = ["Inspection", "Trailer", "inspect", "inspect_database"]
 
@@ -63,8 +64,6 @@ def _read(
     store: OpenedStore, rule: HashRule | None, progress: Progress, *, with_hash: bool, classifies: bool = False
 ) -> Inspection:
     """Read undamaged stores with the Rust extension, and all other stores in Python, which reports the damage."""
-    from backstay.snapshot import native_walk, walk  # imported late, so that the SHA-256 of the file can begin first
-
     found = None
     if native.absent is None:
         found = native_walk.read(store, rule, progress, with_hash=with_hash, classifies=classifies)

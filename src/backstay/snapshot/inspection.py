@@ -2,17 +2,14 @@
 
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import TYPE_CHECKING
 
 from backstay.formats import hashkv
 from backstay.text.values import Revision
-
-if TYPE_CHECKING:
-    from backstay.errors.findings import Finding
-    from backstay.formats.hashkv import HashKV
-    from backstay.formats.record_scan import KeyspaceTotals
-    from backstay.repository.points.source import Classification
-    from backstay.snapshot.contents import Contents
+lazy from backstay.errors.findings import Finding
+lazy from backstay.formats.hashkv import HashKV
+lazy from backstay.formats.record_scan import KeyspaceTotals
+lazy from backstay.repository.points.source import Classification
+lazy from backstay.snapshot.contents import Contents
 
 
 class Trailer(Enum):

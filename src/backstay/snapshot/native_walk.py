@@ -4,7 +4,6 @@ It reports no findings. If something is unusual it returns None, and `walk` read
 """
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from backstay.errors.findings import Severity
 from backstay.formats import mvcc, schema
@@ -18,9 +17,8 @@ from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.walk import release
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import Revision
-
-if TYPE_CHECKING:  # only backups load it
-    from backstay.repository.points.source import Classification
+lazy from backstay.repository.points.native_records import classification_of
+lazy from backstay.repository.points.source import Classification
 
 _STEP_BYTES = 32 << 20
 """Bytes that are read before control returns to Python, to show progress and to handle interrupts."""
@@ -96,8 +94,6 @@ def _classification(kernel: native.extension.StorePass) -> Classification | None
     found = kernel.classification()
     if found is None:
         return None
-    from backstay.repository.points.native_records import classification_of
-
     return classification_of(found)
 
 

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from backstay.errors.findings import Finding, Severity
 from backstay.snapshot.inspection import Inspection, Trailer
 from backstay.text.values import size_text
+lazy from backstay.snapshot.consistency import check_schema
+lazy from backstay.snapshot.verify import TRAILER_MISSING, TRAILER_WRONG
 
 # The versions that etcd's parser accepts: three numbers without leading signs, then pre-release and build.
 _SEMANTIC_VERSION = re.compile(r"\d+\.\d+\.\d+(?:-[0-9A-Za-z.-]+)?(?:\+[0-9A-Za-z.-]+)?", re.ASCII)
@@ -81,13 +83,9 @@ def status_of(inspection: Inspection, dialect: Dialect = NEWEST) -> Status:
 
 def damage_of(inspection: Inspection) -> list[Finding]:
     """The findings that make the numbers unreliable: errors of structure and records, and a wrong SHA-256."""
-    from backstay.snapshot.consistency import check_schema
-
     damage = [finding for finding in inspection.findings if finding.severity is Severity.ERROR]
     damage += [finding for finding in check_schema(inspection) if finding.severity is Severity.ERROR]
     if inspection.trailer is Trailer.WRONG:
-        from backstay.snapshot.verify import TRAILER_WRONG
-
         damage.append(TRAILER_WRONG.at("file", "SHA-256 differs", offset=inspection.content_size))
     return damage
 
@@ -96,8 +94,6 @@ def doubts_about(inspection: Inspection) -> list[Finding]:
     """Warnings about problems that do not affect the numbers."""
     doubts = [finding for finding in inspection.findings if finding.severity is Severity.WARNING]
     if inspection.trailer is Trailer.MISSING:
-        from backstay.snapshot.verify import TRAILER_MISSING
-
         doubts.append(
             TRAILER_MISSING.at("file", f"the file has {inspection.file_size} bytes, but no SHA-256 at its end")
         )

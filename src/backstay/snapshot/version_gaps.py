@@ -13,6 +13,8 @@ from backstay.formats import mvcc, schema
 from backstay.snapshot.canonical import CanonicalFile, Element, SnapshotFile, build_canonical
 from backstay.snapshot.opened import OpenedStore
 from backstay.text.values import Revision
+lazy from backstay.store.base import Base
+lazy from backstay.store.compaction import surviving
 
 
 def compact_revision_without_gaps(compact_revision: Revision, last_gap: int) -> Revision:
@@ -24,9 +26,6 @@ def records_without_gaps(store: OpenedStore, last_gap: int) -> Iterable[Element]
     """The elements of bucket `key`. Raises `FormatError`."""
     if not last_gap:
         return store.all_elements()
-    from backstay.store.base import Base
-    from backstay.store.compaction import surviving
-
     at = compact_revision_without_gaps(store.compact_revision, last_gap)
     return surviving(Base(store.database), at, store.tail.frozen_rows() if store.tail is not None else ())
 

@@ -8,23 +8,9 @@ This package never writes to a source, and does not interpret values as Kubernet
             print(entry.key, entry.mod_revision)
 """
 
-from typing import TYPE_CHECKING
-
-from backstay.runtime.lazy_imports import lazy_names
 from backstay.sources.key_text import key_bytes, key_text
-
-if TYPE_CHECKING:
-    from backstay.sources.open import LIVE, open_direct
-    from backstay.sources.selection import Selection
-    from backstay.sources.source import Entry, Source
+lazy from backstay.sources.open import LIVE, open_direct
+lazy from backstay.sources.selection import Selection
+lazy from backstay.sources.source import Entry, Source
 
 __all__ = ["LIVE", "Entry", "Selection", "Source", "key_bytes", "key_text", "open_direct"]
-
-_HOMES = {
-    "LIVE": "open",
-    "open_direct": "open",
-    "Selection": "selection",
-    "Entry": "source",
-    "Source": "source",
-}
-__getattr__ = lazy_names(__name__, _HOMES)

@@ -14,7 +14,6 @@ import math
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.etcd.client import Client
@@ -24,9 +23,7 @@ from backstay.etcd.services.watch import Watcher
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.sources.source import FIRST
 from backstay.text.values import NO_COMPACTION, Revision
-
-if TYPE_CHECKING:
-    from backstay.repository.records import Seek
+lazy from backstay.repository.records import Seek
 
 _ASK_SECONDS = 0.15
 """The pause between two requests for progress. Every 0.1 s, etcd sends events to watches that lag behind; the pause is longer."""

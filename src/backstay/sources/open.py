@@ -6,7 +6,6 @@ must provide a client; gRPC is loaded only in this case.
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.blobs.location import SCHEMES
@@ -16,9 +15,8 @@ from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking, open_store
 from backstay.sources.source import Source
 from backstay.sources.stored import StoredSource
-
-if TYPE_CHECKING:
-    from backstay.etcd.client import Client
+lazy from backstay.etcd.client import Client
+lazy from backstay.sources.live import LiveSource
 
 LIVE = "live"
 """The name for a running etcd. To open a file with this name, a user writes `./live`."""
@@ -44,8 +42,6 @@ def open_direct(
                 where=text,
                 next_step="specify a snapshot file or a data directory",
             )
-        from backstay.sources.live import LiveSource
-
         return LiveSource(connect(), in_part=in_part)
     if "://" in text:
         raise errors.SOURCE_UNKNOWN.error(

@@ -13,12 +13,9 @@ import re
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from backstay.sources.key_text import key_bytes
-
-if TYPE_CHECKING:
-    from backstay.repository.records import Seek
+lazy from backstay.repository.records import Seek
 
 
 @dataclass(frozen=True, slots=True)

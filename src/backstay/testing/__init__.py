@@ -9,23 +9,9 @@
 loads only what it needs.
 """
 
-from typing import TYPE_CHECKING
+lazy from backstay.testing.blob_store import ContractBroken, check_blob_store
+lazy from backstay.testing.certificates import Certificates
+lazy from backstay.testing.clock import SteppingClock
+lazy from backstay.testing.etcd import Etcd
 
-from backstay.runtime.lazy_imports import lazy_names
-
-if TYPE_CHECKING:
-    from backstay.testing.blob_store import ContractBroken as ContractBroken
-    from backstay.testing.blob_store import check_blob_store as check_blob_store
-    from backstay.testing.certificates import Certificates as Certificates
-    from backstay.testing.clock import SteppingClock as SteppingClock
-    from backstay.testing.etcd import Etcd as Etcd
-
-_HOMES = {
-    "Certificates": "certificates",
-    "ContractBroken": "blob_store",
-    "Etcd": "etcd",
-    "SteppingClock": "clock",
-    "check_blob_store": "blob_store",
-}
-__all__ = sorted(_HOMES)  # pyright: ignore[reportUnsupportedDunderAll]
-__getattr__ = lazy_names(__name__, _HOMES)
+__all__ = ["Certificates", "ContractBroken", "Etcd", "SteppingClock", "check_blob_store"]

@@ -5,6 +5,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay.runtime.clock import SystemClock
+lazy from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
+lazy from backstay.cluster.certificates.layout import AUTHORITY, HEALTHCHECK, SERVER
+lazy from backstay.durable import LocalDisk
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,10 +23,6 @@ class Certificates:
     @classmethod
     def make(cls, directory: Path) -> Certificates:
         """Create the certificates in `directory`, or use the existing certificates in this directory."""
-        from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates  # slow to import
-        from backstay.cluster.certificates.layout import AUTHORITY, HEALTHCHECK, SERVER
-        from backstay.durable import LocalDisk
-
         plan = make_plan(PkiOptions(directory), SystemClock().now())
         write_certificates(plan, LocalDisk(), os.urandom)
         return cls(

@@ -18,14 +18,12 @@ from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING
 
 from backstay.runtime import file_status
 from backstay.testing.certificates import Certificates
 from backstay.testing.servers import ChildServing, Serving, ThreadServing
-
-if TYPE_CHECKING:
-    from backstay.etcd import Client, Credentials
+lazy from backstay.durable import LocalDisk, durable_file, scratch_directory
+lazy from backstay.etcd import Client, ConnectionOptions, Credentials
 
 
 class Etcd:
@@ -181,14 +179,10 @@ class Etcd:
 
     def client(self, *, user: str = "", password: str = "") -> Client:
         """A client of this store; close it, or use it in a `with` block."""
-        from backstay.etcd import Client, ConnectionOptions
-
         return Client(ConnectionOptions.of([self.endpoint], self._credentials(user, password)))
 
     def snapshot(self, path: Path | str) -> Path:
         """Save a snapshot of the store, as `etcdctl snapshot save` does; returns its path. Nothing is overwritten."""
-        from backstay.durable import LocalDisk, durable_file
-
         final = Path(path)
         with self.client() as client, client.maintenance.snapshot() as stream, durable_file(LocalDisk(), final) as file:
             for chunk in stream:
@@ -196,8 +190,6 @@ class Etcd:
         return final
 
     def _credentials(self, user: str, password: str) -> Credentials:
-        from backstay.etcd import Credentials
-
         files = self.certificates
         if files is None:
             return Credentials(user=user, password=password)
@@ -211,8 +203,6 @@ class Etcd:
 
     def _temporary(self) -> Path:
         if self._place is None:
-            from backstay.durable import scratch_directory
-
             self._place = self._own.enter_context(scratch_directory(Path(tempfile.gettempdir())))
         return self._place
 

@@ -11,12 +11,11 @@ fixture.
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
-if TYPE_CHECKING:
-    from backstay.testing.etcd import Etcd
+lazy from backstay.testing.etcd import Etcd
 
 
 @pytest.fixture
@@ -28,8 +27,6 @@ def etcd(etcd_factory: Callable[..., Etcd]) -> Etcd:
 @pytest.fixture
 def etcd_factory() -> Iterator[Callable[..., Etcd]]:
     """A function that starts an etcd, with the arguments of `backstay.testing.Etcd`. Every etcd is stopped after the test."""
-    from backstay.testing.etcd import Etcd
-
     with ExitStack() as started:
 
         def start(*arguments: Any, **settings: Any) -> Etcd:

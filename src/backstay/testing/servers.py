@@ -13,16 +13,17 @@ import threading
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
+lazy import asyncio
+lazy from random import SystemRandom
 
 from backstay import errors
 from backstay.runtime import file_status
 from backstay.runtime.child_processes import python_command, python_environment
-
-if TYPE_CHECKING:
-    import asyncio
-
-    from backstay.server.startup import OpenedServer
+lazy from backstay.runtime.clock import SystemClock
+lazy from backstay.server import event_loop
+lazy from backstay.server.settings import Given, resolve
+lazy from backstay.server.startup import OpenedServer, open_server
 
 START_SECONDS = 60.0
 """The time for a start, and the additional time for each GiB of data, which may come from a slow disk."""
@@ -204,8 +205,6 @@ class ThreadServing:
             raise self._failures[0]
 
     def _run(self) -> None:
-        from backstay.server import event_loop  # not at the top: a test that uses only a child process needs no asyncio
-
         try:
             event_loop.run(self._serve())
         except BaseException as problem:
@@ -214,13 +213,6 @@ class ThreadServing:
             self._settled.set()
 
     async def _serve(self) -> None:
-        import asyncio
-        from random import SystemRandom
-
-        from backstay.runtime.clock import SystemClock
-        from backstay.server.settings import Given, resolve
-        from backstay.server.startup import open_server
-
         settings = resolve({name: Given(text, f"--{name}") for name, text in self._flags.items()}).settings
         opened = open_server(settings, clock=SystemClock(), randomness=SystemRandom())
         try:

@@ -4,14 +4,13 @@ import contextlib
 from collections.abc import Mapping
 from datetime import UTC, tzinfo
 from pathlib import Path
+lazy from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 
 def read_zone(name: str) -> tzinfo:
     """The time zone called `name`. Raises `ValueError`."""
     if name.upper() in ("UTC", "Z"):
         return UTC
-    from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
-
     try:
         return ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError) as problem:

@@ -6,7 +6,6 @@ delete an object would get that very object back.
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors.suggest import Command, Sentence, advice, fragment, options
@@ -15,9 +14,7 @@ from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.point_in_time import file_of_opened, name_of_opened
 from backstay.resolve.sources import find_repository
 from backstay.undelete.caller import Caller
-
-if TYPE_CHECKING:
-    from backstay.kube.objects import Objects
+lazy from backstay.kube.objects import Objects
 
 
 class StateRead:

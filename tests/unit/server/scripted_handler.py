@@ -1,15 +1,12 @@
 """A handler that does what a test tells it, and a journal that syncs when the test says so."""
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.server.calls.contract import Call, Reply
 from backstay.server.calls.methods import Op
-
-if TYPE_CHECKING:
-    from backstay.runtime.native import extension
+lazy from backstay.runtime.native import extension
 
 Answers = Callable[[list[Call]], tuple[list[Reply], Sequence[bytes]]]
 

@@ -218,7 +218,6 @@ def test_the_plugin_imports_nothing_before_it_is_used() -> None:
     assert not {"grpc", "asyncio", "cryptography", "google.protobuf"} & set(loaded)
     assert [each for each in loaded if each.startswith("backstay.")] == [
         "backstay.runtime",
-        "backstay.runtime.lazy_imports",
         "backstay.testing",
         "backstay.testing.pytest_plugin",
     ]

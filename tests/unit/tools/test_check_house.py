@@ -130,9 +130,8 @@ def test_a_circle_of_imports_is_named_also_when_a_function_hides_it(tmp_path: Pa
     assert all(f"backstay.{name}" in found[0] for name in "abc")
 
 
-def test_a_circle_for_types_only_is_refused(tmp_path: Path) -> None:
-    typed = "from typing import TYPE_CHECKING\nif TYPE_CHECKING:\n    from backstay.a import A\n"
-    assert len(circles(tmp_path, a="from backstay import b\n", b=typed)) == 1
+def test_a_cycle_through_a_lazy_import_is_refused(tmp_path: Path) -> None:
+    assert len(circles(tmp_path, a="from backstay import b\n", b="lazy from backstay.a import A\n")) == 1
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from backstay import errors
 from backstay.backups.plain.vanished_backups import POINTS_VANISHED
@@ -19,11 +19,8 @@ from backstay.errors.findings import Alert, Finding, Route, Severity, declare
 from backstay.formats.assessment import Assessment
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.record.entries import Entry
-
-if TYPE_CHECKING:
-    from backstay.backups.create.create import BackupReport
-    from backstay.repository.lineage.manifest import Manifest, PointFacts
-
+lazy from backstay.backups.create.create import BackupReport
+lazy from backstay.repository.lineage.manifest import Manifest, PointFacts
 
 POINTS_DISPUTED = declare(
     "points-disputed",

@@ -15,7 +15,6 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.archived_states import find_archived
@@ -32,9 +31,7 @@ from backstay.policy.retention.policy import DAY, EXTRA_KEPT
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import Workers, outcome
 from backstay.telemetry.log import describe_failure
-
-if TYPE_CHECKING:
-    from backstay.backups.create.live_snapshot import ReadCluster
+lazy from backstay.backups.create.live_snapshot import ReadCluster
 
 _log = logging.getLogger(__name__)
 

@@ -9,7 +9,6 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.destination import CheckResult, CopyState, ExtraBackup, MaintenanceResult, Stored
@@ -42,9 +41,7 @@ from backstay.policy.plain_retention import Retention, Whose
 from backstay.policy.three_two_one import CopyStorage
 from backstay.snapshot.members import members_of
 from backstay.telemetry import SilentProgress
-
-if TYPE_CHECKING:  # only a run that reads a running cluster loads it
-    from backstay.backups.create.live_snapshot import ReadCluster
+lazy from backstay.backups.create.live_snapshot import ReadCluster
 
 _LOOKED_AT = 100
 """How many records are read at most to find a recent backup of another host."""

@@ -11,7 +11,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.copy_state import Upkeep
@@ -84,9 +83,8 @@ from backstay.runtime.workers import outcome
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.plural import counted
-
-if TYPE_CHECKING:  # only a run that reads a running cluster loads it
-    from backstay.backups.create.live_snapshot import ReadCluster
+lazy from backstay.backups.create.create import BackupTarget, create_backup
+lazy from backstay.backups.create.live_snapshot import ReadCluster
 
 _log = logging.getLogger(__name__)
 REBUILT = str(Level.REBUILT)
@@ -214,8 +212,6 @@ class OpenRepositoryCopy:
         return "" if own is None else own.label
 
     def store(self, source: ReadCluster, taken: datetime, *, is_extra: bool = False, differs: str = "") -> Stored:
-        from backstay.backups.create.create import BackupTarget, create_backup
-
         tools = self._copy.tools
         if is_extra and (lineage := self._state.lineage(self._copy.cluster)):
             require_spare_room(

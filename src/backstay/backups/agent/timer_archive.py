@@ -18,7 +18,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.agent.deletion_claims import claim_extra_backup
@@ -45,10 +45,12 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.runtime.workers import Workers, outcome
 from backstay.telemetry.log import describe_failure
-
-if TYPE_CHECKING:
-    from backstay.backups.archive.follower import Follower
-    from backstay.backups.create.live_snapshot import ReadCluster
+lazy from backstay.backups.archive.follower import Follower
+lazy from backstay.backups.archive.service import timer_follower
+lazy from backstay.backups.create.live_snapshot import ReadCluster
+lazy from backstay.etcd.change_stream import newest_revision
+lazy from backstay.etcd.client import Client
+lazy from backstay.snapshot.save.majority import with_majority_first
 
 _log = logging.getLogger(__name__)
 
@@ -202,10 +204,6 @@ class TimerArchive:
         return SharedSnapshot(self.copies[0].tools.spill, len(self.copies))
 
     def _look(self) -> _Look:
-        from backstay.etcd.change_stream import newest_revision
-        from backstay.etcd.client import Client
-        from backstay.snapshot.save.majority import with_majority_first
-
         time = self.clock.now()
         options = with_majority_first(self.connect(), self.state)
         with Client(options) as client:
@@ -263,8 +261,6 @@ class TimerArchive:
         return replace(report, until=status.known, revision=status.revision, paused="")
 
     def _follower(self, copy: RepositoryCopy, repository: Repository, look: _Look) -> AbstractContextManager[Follower]:
-        from backstay.backups.archive.service import timer_follower
-
         return timer_follower(
             repository,
             copy.state_of(repository),

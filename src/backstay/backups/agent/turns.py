@@ -12,7 +12,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.journal import RunMemory
@@ -21,9 +20,7 @@ from backstay.history.repository_holds import break_findings
 from backstay.repository.notes.turns import Claim, Heartbeat, TurnNotes
 from backstay.runtime.workers import Workers
 from backstay.telemetry.log import describe_failure
-
-if TYPE_CHECKING:
-    from backstay.backups.agent.repository_destination import RepositoryCopy
+lazy from backstay.backups.agent.repository_destination import RepositoryCopy
 
 _log = logging.getLogger(__name__)
 _SHORTEST_SILENCE = timedelta(hours=1)

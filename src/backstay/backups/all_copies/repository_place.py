@@ -42,6 +42,8 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import same_holds, with_extra_backups
 from backstay.repository.retention.holds import Hold, held_backups, put_hold, read_holds, release_hold
 from backstay.telemetry import Progress
+lazy from backstay.backups.restore.verify import verify
+lazy from backstay.snapshot.verify import Level
 
 _RUN_TAKES = timedelta(minutes=1)
 """A run marks a backup after its own backup, so a run that starts exactly a day later may be too early to delete it."""
@@ -162,9 +164,6 @@ class RepositoryPlace:
         return end_of_locks(self.repository.store, (run.name for run in _point(copy).runs if run.name not in shared))
 
     def is_intact(self, copy: BackupCopy, progress: Progress) -> bool:
-        from backstay.backups.restore.verify import verify
-        from backstay.snapshot.verify import Level
-
         verified = verify(
             self.repository,
             self.catalogue,

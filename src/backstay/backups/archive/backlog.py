@@ -9,7 +9,6 @@ import time
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.archive.watch import Portion
@@ -22,9 +21,9 @@ from backstay.repository.records import StoredRecord
 from backstay.telemetry import SilentProgress
 from backstay.telemetry.log import describe_failure
 from backstay.text.values import Revision
-
-if TYPE_CHECKING:
-    from backstay.snapshot.opened import OpenedStore
+lazy from backstay.snapshot.opened import OpenedStore
+lazy from backstay.snapshot.opened.open import open_nameless
+lazy from backstay.snapshot.save.stream import receive
 
 _log = logging.getLogger(__name__)
 
@@ -95,8 +94,6 @@ class SharedSnapshot:
             _log.info("the backlog was not read from a snapshot: %s", describe_failure(problem))
 
     def _opened(self, client: Client, start: int, newest: int) -> OpenedStore:
-        from backstay.snapshot.opened.open import open_nameless
-
         with self._saving:
             if self._file is not None and self._revision > start:
                 return open_nameless(self._file.fileno())
@@ -116,8 +113,6 @@ class SharedSnapshot:
 
 def _saved(client: Client, scratch: Path) -> NamelessFile:
     """A snapshot whose SHA-256 is right. No member is asked for a hash, which would block writes; a watch proves no more."""
-    from backstay.snapshot.save.stream import receive
-
     with translated(scratch), ExitStack() as on_failure:
         nameless = on_failure.enter_context(NamelessFile(scratch))
         with client.maintenance.snapshot() as chunks:

@@ -11,14 +11,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.runtime import file_status
-
-if TYPE_CHECKING:
-    from backstay.backups.archive.follower import FollowerStatus
+lazy from backstay.backups.archive.follower import FollowerStatus
 
 _MODE = 0o600
 _FRESH_SECONDS = 100.0

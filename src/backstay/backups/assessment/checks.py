@@ -1,7 +1,7 @@
 """Judges a backup while it is made. Every result is only a finding, because a poor backup is better than none."""
 
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from backstay.backups.assessment.findings import findings_of
 from backstay.backups.assessment.last_report import AssessmentReport, read_newest_report, read_report
@@ -11,10 +11,13 @@ from backstay.errors.findings import Finding, Severity
 from backstay.formats.assessment import Answer, Assessment
 from backstay.repository.points.companions import CompanionFile, CompanionSet
 from backstay.runtime.clock import SystemClock
-
-if TYPE_CHECKING:  # `status` asks only for the changed keys
-    from backstay.backups.create.live_snapshot import BackupSource
-    from backstay.snapshot.opened import OpenedStore
+lazy from backstay.backups.assessment.lost_files import find_lost, lost_findings
+lazy from backstay.backups.assessment.readable import Readable, check_readable
+lazy from backstay.backups.companions.gaps import COMPANIONS_NOT_CONFIGURED, gaps
+lazy from backstay.backups.companions.usable import usable_files
+lazy from backstay.backups.create.live_snapshot import BackupSource
+lazy from backstay.snapshot.opened import OpenedStore
+lazy from backstay.snapshot.restore.source_check import find_kubernetes_prefix
 
 _KEYS = (ENCRYPTION, TOKEN, PKI)
 
@@ -38,16 +41,12 @@ def assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) -
 
 
 def _assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) -> Assessed:
-    from backstay.backups.assessment.readable import Readable, check_readable
-
     current = source.current
     companions, left_out = settings.read_companions()
     files = () if companions is None else companions.files
     lacking = [finding for finding in left_out if finding.subject not in settings.given_up]
     report = _compare_files(files, read_newest_report(settings.report_file), settings)
     if report.lost:
-        from backstay.backups.assessment.lost_files import lost_findings
-
         lacking += lost_findings(report, settings, told={finding.subject for finding in lacking})
     readable, complete = Readable(Answer.UNKNOWN), Answer.UNKNOWN
     if current is not Answer.UNKNOWN or files:  # of a file alone, nobody knows where its keys are
@@ -70,8 +69,6 @@ def lacking_files(settings: BackupSettings) -> list[Finding]:
     """The files of this host that a backup would lack, unless a person has accepted that."""
     if not settings.endpoints:
         return []
-    from backstay.backups.companions.gaps import COMPANIONS_NOT_CONFIGURED, gaps
-
     found = gaps(settings.root, settings.endpoints, settings.cacert, settings.companions)
     accepted = (COMPANIONS_NOT_CONFIGURED.code,) if settings.keys_elsewhere else ()
     return [finding for finding in found if finding.code not in accepted and finding.subject not in settings.given_up]
@@ -112,9 +109,6 @@ def _compare_files(
     """What the report of a backup with `files` says about them."""
     if not settings.companions:
         return AssessmentReport(findings=(), secrets=0, key_files={})
-    from backstay.backups.assessment.lost_files import find_lost
-    from backstay.backups.companions.usable import usable_files
-
     expected = usable_files(files)
     lost = {}
     if previous is not None:
@@ -130,8 +124,6 @@ def _hashes(files: Iterable[CompanionFile], kinds: Sequence[str]) -> dict[str, s
 
 
 def _check_cluster_keys(store: OpenedStore, companions: CompanionSet | None) -> Answer:
-    from backstay.snapshot.restore.source_check import find_kubernetes_prefix
-
     if companions is not None and has_cluster_keys(file.listed.path for file in companions.files):
         return Answer.YES
     if find_kubernetes_prefix(store.pages()):

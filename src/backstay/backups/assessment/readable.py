@@ -7,7 +7,7 @@ For the values of an API server on another host, any stored copy of its Encrypti
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.assessment.findings import BACKUP_UNREADABLE
@@ -22,9 +22,9 @@ from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
 from backstay.sources.key_text import key_text
 from backstay.text.plural import counted
-
-if TYPE_CHECKING:
-    from backstay.backups.companions.host_keys import HostKeys
+lazy from backstay.backups.companions.host_keys import HostKeys, read_host_keys
+lazy from backstay.host.discovery import HostFiles, discover
+lazy from backstay.kube.encryption.configuration import read_configuration
 
 _MOST_NAMED = 5
 
@@ -69,17 +69,12 @@ def _api_server(files: Sequence[CompanionFile], settings: BackupSettings) -> Hos
     """The keys of this host's API server, if the backup has its files."""
     if not has_cluster_keys(file.listed.path for file in files):
         return None
-    from backstay.backups.companions.host_keys import read_host_keys
-    from backstay.host.discovery import HostFiles, discover
-
     keys = read_host_keys(HostFiles(settings.root), discover(settings.root))
     return keys if keys is not None and keys.has_api_server else None
 
 
 def _decrypt(store: OpenedStore, configuration: str, prefixes: Sequence[str]) -> Readability:
     if configuration:
-        from backstay.kube.encryption.configuration import read_configuration
-
         with suppress(errors.EncryptionConfigInvalid):  # such a file has no key
             return check_store(store, read_configuration(configuration, ""), prefixes)
     return check_store(store, None, prefixes)

@@ -5,12 +5,11 @@ This module has only the table, because every command that reads backstay.toml l
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from backstay.text.encoding import decode_text
-
-if TYPE_CHECKING:
-    from backstay.repository.points.companions import CompanionFile
+lazy from backstay.kube.encryption.talos import as_encryption_configuration
+lazy from backstay.repository.points.companions import CompanionFile
 
 PKI = "pki"
 ENCRYPTION = "encryption-configuration"
@@ -114,7 +113,5 @@ def encryption_configurations(files: Iterable[CompanionFile]) -> Iterator[str]:
     """The text of each EncryptionConfiguration among `files`."""
     for file in files:
         if has_encryption_keys(file.listed.kind, file.content):
-            from backstay.kube.encryption.talos import as_encryption_configuration
-
             with suppress(UnicodeError):  # such as an editor's swap file
                 yield as_encryption_configuration(decode_text(file.content))

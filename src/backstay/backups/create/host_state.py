@@ -30,7 +30,6 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore
@@ -56,10 +55,8 @@ from backstay.repository.points.writer_state import (
 )
 from backstay.repository.repository import Entropy, Repository, new_epoch, trust_rolled_back
 from backstay.runtime import file_status
-
-if TYPE_CHECKING:  # commands that only read a repository do not load it
-    from backstay.history.last_backups import LastBackup, LastBackups
-    from backstay.repository.lineage.catalogue import Catalogue
+lazy from backstay.history.last_backups import LastBackup, LastBackups
+lazy from backstay.repository.lineage.catalogue import Catalogue
 
 _POINT = re.compile(rf"point-.+-{object_names.LINEAGE}-[0-9]{{16}}")
 _SEEN = re.compile(rf"seen-({object_names.LINEAGE})-([0-9]{{16}})")
@@ -296,8 +293,6 @@ class WriterState:
 
     def last_backups(self, cluster: str) -> LastBackups:
         """The fingerprints of this host's last backups of a cluster."""
-        from backstay.history.last_backups import LastBackups
-
         return LastBackups(self._directory.parent, cluster, self._directory.name, self._disk)
 
     def deletion_after(self, cluster: str, backup: str) -> MassDeletion | None:
@@ -306,8 +301,6 @@ class WriterState:
 
     def left_by_other_host(self, cluster: str) -> LastBackups:
         """The backup that `admit` has read, if it may be of another etcd. A difference from it is no break."""
-        from backstay.history.last_backups import LastBackups
-
         return LastBackups(self._directory, cluster, "left", self._disk)
 
     def remembered(self, cluster: str) -> Iterator[RememberedPoint]:
@@ -595,8 +588,6 @@ class StateOfCopy(WriterState):
 
     def last_backups(self, cluster: str) -> LastBackups:
         """Until the first backup in the copy, these begin with the last one that was copied."""
-        from backstay.history.last_backups import LastBackups
-
         destination = f"{self._original.directory.name} {self.directory.name}"
         state = self._original.directory.parent
         return LastBackups(state, cluster, destination, self._disk, inherit=lambda: self._last_copied(cluster))
@@ -622,8 +613,6 @@ class StateOfCopy(WriterState):
                         kept.add(replace(last, state=state), before)
 
     def _copied(self, cluster: str) -> LastBackups:
-        from backstay.history.last_backups import LastBackups
-
         return LastBackups(self.directory, cluster, "copied", self._disk)
 
     def _last_copied(self, cluster: str) -> LastBackup | None:

@@ -21,6 +21,8 @@ from backstay.snapshot.save.member_choice import ChosenMember, running_source
 from backstay.telemetry import Progress
 from backstay.telemetry.details import tell_detail
 from backstay.text.values import hex_id
+lazy from backstay.etcd.change_stream import newest_revision
+lazy from backstay.etcd.client import Client
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,9 +124,6 @@ def read_cluster(
 
 
 def _newest_revision(options: ConnectionOptions) -> int | None:
-    from backstay.etcd.change_stream import newest_revision
-    from backstay.etcd.client import Client
-
     try:
         with Client(options) as client:
             return newest_revision(client.kv)

@@ -12,6 +12,7 @@ from backstay.policy.retention.policy import Policy
 from backstay.repository.points.companions import CompanionSet
 from backstay.repository.points.incremental import BaseRule
 from backstay.runtime import machine
+lazy from backstay.backups.companions.collect import collect_available
 
 USUAL_CLUSTER = "etcd"
 
@@ -51,8 +52,6 @@ class BackupSettings:
         """Read the files. A missing one is only a finding: a backup without it is better than none."""
         if not self.companions:
             return None, ()
-        from backstay.backups.companions.collect import collect_available
-
         return collect_available(self.root, self.companions, self.companion_recipients)
 
 

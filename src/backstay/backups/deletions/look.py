@@ -35,6 +35,8 @@ from backstay.policy.retention.policy import EXTRA_KEPT
 from backstay.repository.records import StoredRecord
 from backstay.text.typed_json import from_json, to_json
 from backstay.text.values import Revision
+lazy from backstay.sources.live import LiveSource
+lazy from backstay.sources.selection import Selection
 
 _log = logging.getLogger(__name__)
 
@@ -221,9 +223,6 @@ def _changes_after(inventory: Inventory | None) -> Changes | None:
 
 def _dated(client: Client, deleted: Mapping[str, Item], since: int, now: datetime) -> Iterator[Deletion]:
     """The deletions, each with its beginning if etcd's history after the revision `since` has that."""
-    from backstay.sources.live import LiveSource
-    from backstay.sources.selection import Selection
-
     source = LiveSource(client)
     compacted = source.compact_revision
     first_writes: dict[bytes, Record] = {}

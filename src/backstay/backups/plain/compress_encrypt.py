@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
 from typing import BinaryIO, Protocol, Self
+lazy from compression import zstd
 
 from backstay.crypto import Recipients
 from backstay.durable import translated
@@ -99,8 +100,6 @@ def digest_of(path: Path) -> tuple[int, str]:
 
 
 def _zstd() -> _Compressor:
-    from compression import zstd
-
     # The checksum lets `zstd -t` find damage without backstay.
     compressor: _Compressor = zstd.ZstdCompressor(options={zstd.CompressionParameter.checksum_flag: 1})
     return compressor

@@ -36,6 +36,7 @@ from backstay.snapshot.restore import Changes, RestorePlan, RestoreResult, Targe
 from backstay.snapshot.restore.plan import encryption_notice
 from backstay.telemetry import Progress
 from backstay.text.values import Revision, size_text
+lazy from backstay.cluster.local.rehearsal import rehearsed
 
 MEMBER_NAME = "default"
 
@@ -292,8 +293,6 @@ def _ask_several(
     watch: _Stopwatch,
 ) -> tuple[tuple[ServerAnswer, ...], tuple[str, ...]]:
     """Let the other members join, and compare the content of each."""
-    from backstay.cluster.local.rehearsal import rehearsed  # slow to import, and `status` does not need it
-
     assert options.program is not None
     begun = clock.monotonic()
     answers: list[ServerAnswer] = []

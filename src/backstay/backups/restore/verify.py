@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import __version__, errors
 from backstay.backups.create.host_state import WriterState
@@ -32,9 +31,8 @@ from backstay.repository.retention.pins import pinned
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
-
-if TYPE_CHECKING:  # starting an etcd takes many modules, which only a drill needs
-    from backstay.backups.restore.drill import DrillReport
+lazy from backstay.backups.restore.drill import DrillReport
+lazy from backstay.backups.restore.drill_backup import failed, finding_of
 
 NO_KEY = "this host has no signing key"
 
@@ -166,8 +164,6 @@ def _drilled(
     repository: Repository, verifier: PointVerifier, point: Manifest, drill: Drill
 ) -> PointVerification | None:
     """The restore of a drill proves all lower levels. They are checked alone only to explain a failure."""
-    from backstay.backups.restore.drill_backup import failed, finding_of
-
     reader = verifier.open_for_one_pass(point)
     if reader is None:
         verified = verifier.verify(point, Level.COHERENT)

@@ -26,7 +26,7 @@ from backstay.https.proxies import UnsupportedProxy, proxy_for
 from backstay.https.self_signed import Relay, is_own_authority
 from backstay.runtime.clock import SystemClock
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # these names exist only in type stubs
     from obstore.store import S3Config, S3Credential
 
 _HOST_HAS_BUCKET = (

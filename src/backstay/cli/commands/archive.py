@@ -31,6 +31,10 @@ from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repository_names import named_cluster
 from backstay.telemetry import SilentProgress
 from backstay.text.values import size_text
+lazy from backstay.daemon.alerts import archive_alarm
+lazy from backstay.daemon.archive_threads import Archives
+lazy from backstay.daemon.signing_keys import signing_keys
+lazy from backstay.resolve.destinations import Wiring, promised_to
 
 
 @repository_command(
@@ -129,11 +133,6 @@ def _keep_configured(
     stopped: threading.Event,
 ) -> None:
     """Archive the clusters of the configuration until the command is stopped. Raises `USAGE` if no tier has an archive."""
-    from backstay.daemon.alerts import archive_alarm
-    from backstay.daemon.archive_threads import Archives
-    from backstay.daemon.signing_keys import signing_keys
-    from backstay.resolve.destinations import Wiring, promised_to
-
     file = chosen_file(call.access.config)
     configuration = load(file)
     chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())

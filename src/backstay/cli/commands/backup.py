@@ -5,7 +5,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -41,9 +40,9 @@ from backstay.runtime.malloc import keep_small_blocks
 from backstay.sources import LIVE
 from backstay.text.plural import counted, enumerated
 from backstay.text.values import size_text
-
-if TYPE_CHECKING:
-    from backstay.config.model import Cluster
+lazy from backstay.config.model import Cluster
+lazy from backstay.daemon.options import RunOptions
+lazy from backstay.daemon.single_run import back_up_now
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -197,9 +196,6 @@ def command(
 
 def _back_up_to_all(call: RepositoryCall, request: BackupRequest, tags: tuple[str, ...], why: str) -> int:
     """The run of `run --now`, so that the schedule, the alerts, the metrics and the other hosts know of the backup."""
-    from backstay.daemon.options import RunOptions
-    from backstay.daemon.single_run import back_up_now
-
     options = RunOptions(
         cluster=request.cluster,
         connection=request.connection,

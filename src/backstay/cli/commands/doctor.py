@@ -3,7 +3,6 @@
 import sys
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -41,9 +40,9 @@ from backstay.resolve.recovery.repair import DoctorJob
 from backstay.runtime.machine import SYSTEM_STATE
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
-
-if TYPE_CHECKING:
-    from backstay.remote.statefulset.connection import Target
+lazy from backstay.cli.commands.doctor_hosts import examine_hosts
+lazy from backstay.cli.commands.doctor_statefulset import examine_statefulset
+lazy from backstay.remote.statefulset.connection import Target
 
 NAMES = {check.name: check for check in ALL}
 
@@ -145,12 +144,8 @@ def command(
     output.report_unacceptable(call, skipped)
     checks = (releases.upgrade,) if before_upgrade else selected(only, skip)
     if statefulset is not None:
-        from backstay.cli.commands.doctor_statefulset import examine_statefulset
-
         return examine_statefulset(call, statefulset, checks, connection, skipped=skipped, fix=fix)
     if host_names is not None:
-        from backstay.cli.commands.doctor_hosts import examine_hosts
-
         return examine_hosts(
             call,
             host_names,

@@ -16,6 +16,7 @@ from backstay.formats.hashkv import HashKV, rule_of
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import Unpacking, open_store
 from backstay.text.values import Revision
+lazy from backstay.cli.output.json_yaml import yaml_text
 
 DEFAULT_RELEASE = "3.7"
 _HASHKV_HEADER = ("HASH", "HASH REVISION", "COMPACT REVISION")
@@ -75,8 +76,6 @@ def _hashkv_text(answer: HashKV, output: EtcdFormat) -> str:
     if output is EtcdFormat.JSON:
         return etcd_json(named)
     if output is EtcdFormat.YAML:
-        from backstay.cli.output.json_yaml import yaml_text
-
         return yaml_text(named)
     if output is EtcdFormat.FIELDS:
         return etcd_tables.fields(list(zip(("Hash", "Hash revision", "Compact revision"), values, strict=True)))

@@ -3,7 +3,6 @@
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
-from typing import TYPE_CHECKING
 
 import click
 
@@ -37,9 +36,11 @@ from backstay.resolve.repositories import Access
 from backstay.resolve.retention_policy import with_entry_of
 from backstay.text.escapes import escaped
 from backstay.text.plural import enumerated
-
-if TYPE_CHECKING:
-    from backstay.backups.agent.status import ClusterStatus
+lazy from backstay.backups.agent.status import ClusterStatus
+lazy from backstay.cli.output.repository_status import repository_statuses
+lazy from backstay.config.parser import load
+lazy from backstay.resolve.accepted_loss import choose_event, give_up, note_for_other_places, remember_on_host
+lazy from backstay.resolve.status.configured import configured_statuses
 
 
 def _hold_plain(hold: Hold, now: datetime) -> dict[str, Plain]:
@@ -226,8 +227,6 @@ def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str,
 
 
 def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason: str) -> int:
-    from backstay.resolve.accepted_loss import choose_event, give_up, note_for_other_places, remember_on_host
-
     statuses, access = _read_statuses(call, cluster)
     unread = [(copy.name, copy.failure) for status in statuses for copy in status.copies if copy.failure is not None]
     if unread and not any(status.events for status in statuses):
@@ -263,10 +262,6 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
 
 def _read_statuses(call: RepositoryCall, cluster: str) -> tuple[list[ClusterStatus], Access]:
     """The clusters of REPO or of backstay.toml, each with all its repositories, and the access to these."""
-    from backstay.cli.output.repository_status import repository_statuses
-    from backstay.config.parser import load
-    from backstay.resolve.status.configured import configured_statuses
-
     named = with_entry_of(call.location, call.access).named if call.location else None
     if call.location and named is None:
         return repository_statuses(call.location, cluster, call.access, call.reporting), call.access

@@ -23,6 +23,11 @@ from backstay.resolve.sources import Sources
 from backstay.sources import Entry, Selection, Source, key_bytes, key_text
 from backstay.sources.tombstones import DeletedKey, deleted_keys
 from backstay.text.values import Revision
+lazy from backstay.kube.decode import ObjectDecoder
+lazy from backstay.kube.keys import Layout
+lazy from backstay.kube.objects.inventory import beginnings
+lazy from backstay.kube.redaction import redact
+lazy from backstay.kube.release import OLDEST
 
 _ROWS_AT_ONCE = 500
 _SHOWN_BYTES = 60
@@ -127,8 +132,6 @@ def keys(
 
 def say_no_keys(source: Source, selection: str, at: Revision, reporting: Reporting) -> None:
     """If no key matches `selection`, report how the keys of the source begin."""
-    from backstay.kube.objects.inventory import beginnings
-
     if selection and (there := beginnings(source.keys(Selection(), at))):
         reporting.note(printable(f"no key matches `{selection}`; existing keys by prefix: {there}"))
 
@@ -195,10 +198,5 @@ def is_secret(item: KeyValue) -> bool:
         return True
     if _KIND not in item.value:
         return False
-    from backstay.kube.decode import ObjectDecoder
-    from backstay.kube.keys import Layout
-    from backstay.kube.redaction import redact
-    from backstay.kube.release import OLDEST
-
     found = ObjectDecoder(Layout(), OLDEST).decode(item)
     return redact(found) is not found

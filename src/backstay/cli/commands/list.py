@@ -41,6 +41,7 @@ from backstay.resolve.folders import is_folder
 from backstay.text.plural import counted
 from backstay.text.times import need_seconds
 from backstay.text.values import size_text
+lazy from backstay.cli.output.folder import show_listed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,8 +84,6 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     the command lists the backups that it can still trust, and then fails with exit status 6.
     """
     if call.location and call.access.named is None and is_folder(call.location):
-        from backstay.cli.output.folder import show_listed
-
         if expired or archive:
             raise errors.USAGE.error(
                 f"`{call.location}` is a folder of snapshots, but --expired and --archive need a repository",

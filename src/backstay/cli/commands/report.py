@@ -21,6 +21,7 @@ from backstay.durable import LocalDisk, write_durable
 from backstay.policy.retention.periods import Period
 from backstay.repository.record.entries import Entry, Promise
 from backstay.resolve.status.reports import ReportPeriod, configured_reports, repository_reports
+lazy from backstay.console.report_page import report_page
 
 
 @repository_command(
@@ -77,8 +78,6 @@ def command(call: RepositoryCall, *, since: str, until: str, cluster: str, html:
         load_findings()  # the record has only their codes
     reports.sort(key=lambda report: report.sort_key)
     if html is not None:
-        from backstay.console.report_page import report_page
-
         write_durable(LocalDisk(), html, report_page(reports, period.since, last, now), mode=0o644)
     call.show([as_plain(report) for report in reports], lambda: report_text(reports, verbose=call.reporting.verbose))
     return worst_status(report.status for report in reports)

@@ -12,6 +12,12 @@ from backstay.cli.options.shared import chosen_files
 from backstay.cli.output.repository_status import repository_statuses
 from backstay.cli.output.status import status_text
 from backstay.cli.output.status_fields import as_plain
+lazy from backstay.backups.agent.metrics import exposition, status_samples
+lazy from backstay.backups.agent.metrics_export import write_textfile
+lazy from backstay.cli.commands.console.site import write_status
+lazy from backstay.cli.commands.status_hosts import show_hosts
+lazy from backstay.durable import LocalDisk
+lazy from backstay.resolve.status.configured import configured_statuses
 
 
 @repository_command(
@@ -74,25 +80,15 @@ def command(
     For the health of etcd itself, use `backstay doctor`; for a snapshot file, `backstay snapshot status`.
     """
     if host_names is not None:
-        from backstay.cli.commands.status_hosts import show_hosts
-
         return show_hosts(call, host_names, cluster)
     if call.location:
         statuses = repository_statuses(call.location, cluster, call.access, call.reporting)
     else:
-        from backstay.resolve.status.configured import configured_statuses
-
         statuses = configured_statuses(chosen_files(call.access.config), cluster, scale, call.access, call.reporting)
     if html is not None:
-        from backstay.cli.commands.console.site import write_status
-
         words = ("status", *((call.location,) if call.location else ()))
         write_status(html, statuses, call.location or "", cluster, call.access, call.reporting, words)
     if metrics_file is not None:
-        from backstay.backups.agent.metrics import exposition, status_samples
-        from backstay.backups.agent.metrics_export import write_textfile
-        from backstay.durable import LocalDisk
-
         samples = (sample for status in worst_first(statuses) for sample in status_samples(status))
         write_textfile(LocalDisk(), metrics_file, exposition(samples))
     call.show(

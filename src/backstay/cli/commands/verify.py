@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -40,9 +40,12 @@ from backstay.resolve.repository_names import Named
 from backstay.runtime import file_status
 from backstay.snapshot.verify import Level
 from backstay.text.plural import counted
-
-if TYPE_CHECKING:
-    from backstay.config.model import RepositoryEntry
+lazy from backstay.backups.restore.drill_backup import drill_point
+lazy from backstay.cli.commands.snapshot.verify import verify_file
+lazy from backstay.cli.output.folder import show_verified
+lazy from backstay.config.model import Form, RepositoryEntry
+lazy from backstay.resolve.etcd_program import etcd_for_drills
+lazy from backstay.snapshot.opened.data_directory import is_data_directory
 
 MEMBERS = click.IntRange(1, MOST_MEMBERS)
 _LEVELS = [*(str(level) for level in Level if level is not Level.NONE), DRILLED]
@@ -150,9 +153,6 @@ def verify_backups(
     drill = None
     progress = call.reporting.watch()
     if level == DRILLED:
-        from backstay.backups.restore.drill_backup import drill_point
-        from backstay.resolve.etcd_program import etcd_for_drills
-
         name, _, password = user.partition(":")
         drill = functools.partial(
             drill_point, program=etcd_for_drills(etcd, call.access.environment), scratch=spill, user=name,
@@ -214,8 +214,6 @@ def _other_copies(named: Named, verified: RepositoryVerification) -> list[Reposi
 
 
 def _unread_text(entry: RepositoryEntry) -> str:
-    from backstay.config.model import Form
-
     if entry.form is Form.PLAIN:
         return f"The plain files in {entry.name} were not read."
     return f"{entry.name} was not read. To verify it, run `{suggest(OWN, 'backstay verify {}', entry.name)}`."
@@ -223,17 +221,12 @@ def _unread_text(entry: RepositoryEntry) -> str:
 
 def _is_local_source(location: str) -> bool:
     """Check whether `location` is a snapshot file, a folder of them or a data directory, rather than a repository."""
-    from backstay.snapshot.opened.data_directory import is_data_directory
-
     if os.path.isfile(location) or is_folder(location):
         return True
     return os.path.isdir(location) and os.access(location, os.R_OK) and is_data_directory(Path(location))
 
 
 def _verify_files(call: RepositoryCall, level: str, at: str, cluster: str, subset: tuple[int, int] | None) -> int:
-    from backstay.cli.commands.snapshot.verify import verify_file
-    from backstay.cli.output.folder import show_verified
-
     path = Path(call.location)
     kind = "a folder of snapshots"
     if not is_folder(path):

@@ -11,7 +11,7 @@ import os
 import re
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
@@ -36,9 +36,10 @@ from backstay.resolve.default_repository import (
 )
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import Named, configuration_file
-
-if TYPE_CHECKING:
-    from backstay.resolve.sources import Sources
+lazy from backstay.config.parser import load
+lazy from backstay.config.problems import nearest
+lazy from backstay.kube.resources import Resources
+lazy from backstay.resolve.sources import Sources
 
 IMPLIED_SOURCE = "backstay.implied_source"
 """The key in `click.Context.meta` for the name of the repository that stands for a SOURCE or REPO which was left out."""
@@ -206,8 +207,6 @@ def is_type(word: str) -> bool:
     """Whether `word` begins with a built-in type, as `pods`, `deploy,svc` and `cm/app` do."""
     if not (found := re.match(r"[A-Za-z][A-Za-z0-9.]*(?=$|[,/])", word)) or found[0] == "live":
         return False
-    from backstay.kube.resources import Resources
-
     return found[0] == "all" or Resources().find(found[0]) is not None
 
 
@@ -228,8 +227,6 @@ def begins_with_custom_type(
         return False
     if not (names := places()) or word in names:
         return False
-    from backstay.config.problems import nearest
-
     if not found["name"] and nearest(word, [*names, "live"]):
         return False
     ctx.meta[GUESSED_TYPE] = word
@@ -242,8 +239,6 @@ def _access(ctx: click.Context, words: list[Word]) -> Access:
 
 
 def _configured_names(ctx: click.Context, words: list[Word]) -> set[str]:
-    from backstay.config.parser import load
-
     access = _access(ctx, words)
     try:
         file = configuration_file(access.config, access.environment, Path())

@@ -4,7 +4,8 @@ import sys
 import threading
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+lazy import getpass
+lazy import socket
 
 import click
 from click.core import ParameterSource
@@ -12,10 +13,8 @@ from click.core import ParameterSource
 from backstay import errors
 from backstay.cli.context import Call
 from backstay.telemetry import Progress
-
-if TYPE_CHECKING:
-    from backstay.remote.hosts import Hosts
-    from backstay.remote.ssh import Caller
+lazy from backstay.remote.hosts import Hosts, connect, parse_names
+lazy from backstay.remote.ssh import Caller
 
 _ALWAYS = (
     "--output",
@@ -52,24 +51,17 @@ def refuse_other_options(allowed: Collection[str], way: str = "--hosts") -> None
 @contextmanager
 def connected_hosts(call: Call, host_names: str, progress: Progress) -> Iterator[Hosts]:
     """Connect to the hosts."""
-    from backstay.remote.hosts import connect, parse_names
-
     with connect(parse_names(host_names), caller_of(call, progress)) as hosts:
         yield hosts
 
 
 def administrator_of(call: Call) -> str:
     """What a second administrator is told about this command, while it has locked the hosts."""
-    import getpass
-    import socket
-
     return f"{getpass.getuser()}@{socket.gethostname()} began it at {call.now():%H:%M:%S} UTC"
 
 
 def caller_of(call: Call, progress: Progress) -> Caller:
     """This side of the sessions. A password for sudo is asked for once, and again only where it does not fit."""
-    from backstay.remote.ssh import Caller
-
     passwords: list[str] = []
     showing = threading.Lock()
 

@@ -23,6 +23,8 @@ from backstay.cli.output.reporter import Reporting
 from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.identities import unpacking_with
 from backstay.snapshot.opened import OpenedStore, Unpacking
+lazy from backstay.resolve.buckets import local_snapshot
+lazy from backstay.resolve.repositories import Access
 
 SOURCE = "Source"
 
@@ -106,9 +108,6 @@ def _reporting(values: Mapping[str, Any]) -> Reporting:
 def _local(text: str, values: Mapping[str, Any]) -> AbstractContextManager[Path]:
     if "://" not in text:
         return nullcontext(Path(text))
-    from backstay.resolve.buckets import local_snapshot  # a command on a local file starts faster without these
-    from backstay.resolve.repositories import Access
-
     access = Access.from_arguments((), invocation.current().environment)
     return local_snapshot(text, access, _reporting(values).watch(), values.get("scratch"))
 

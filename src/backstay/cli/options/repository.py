@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -33,15 +32,16 @@ from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
 from backstay.resolve.repository_names import look_up
 from backstay.runtime import file_status
-
-if TYPE_CHECKING:
-    from backstay.backups.all_copies.repository_place import RepositoryPlace
-    from backstay.backups.create.host_state import WriterState
-    from backstay.repository.repository import Repository
-    from backstay.resolve.all_copies import AllCopies
-    from backstay.resolve.copy_choice import CopyChoice
-    from backstay.resolve.kits import KitFile
-
+lazy from backstay.backups.all_copies.repository_place import RepositoryPlace
+lazy from backstay.backups.create.host_state import WriterState
+lazy from backstay.blobs.location import parse_location
+lazy from backstay.config.model import Form
+lazy from backstay.repository.repository import Repository
+lazy from backstay.resolve.all_copies import AllCopies
+lazy from backstay.resolve.change_lock import opened_for_change
+lazy from backstay.resolve.copy_choice import CopyChoice, choose_copy
+lazy from backstay.resolve.kits import KitFile, Kits
+lazy from backstay.text.plural import enumerated
 
 KEYS = "Keys and state"
 NETWORK = "Network"
@@ -85,8 +85,6 @@ class RepositoryCall(Call):
 
     @contextmanager
     def _opened_for_change(self) -> Iterator[Repository]:
-        from backstay.resolve.change_lock import opened_for_change
-
         with opened_for_change(self.location, self.access, self.reporting) as (repository, access):
             if access is not self.access and access.named is not None:
                 self.access = access
@@ -98,8 +96,6 @@ class RepositoryCall(Call):
         default = self.access.named
         if default is None or not implied_repository():
             return None
-        from backstay.resolve.copy_choice import choose_copy
-
         choice = choose_copy(default, self.access, cluster, at, self.reporting)
         entry = default.configuration.repositories[choice.best.name]
         self.access = replace(self.access, named=replace(default, entry=entry))
@@ -109,16 +105,12 @@ class RepositoryCall(Call):
 
     def all_copies(self, cluster: str = "") -> AllCopies:
         """All places of backstay.toml, unless the user has named one. They are read-only as in `opened`."""
-        from backstay.resolve.all_copies import AllCopies
-
         return AllCopies(self.location, self.access, self.reporting, cluster=cluster, may_write=self.is_change)
 
     def change_trust[Result](
         self, kit_files: Sequence[Path], work: Callable[[RepositoryPlace, KitFile], Result], copies: AllCopies
     ) -> dict[str, Result]:
         """The result of `work` in each repository of `copies`, with its kit. The kit opens the backups too."""
-        from backstay.resolve.kits import Kits
-
         kits = Kits(kit_files)
 
         def with_kit(place: RepositoryPlace) -> Result:
@@ -136,9 +128,6 @@ class RepositoryCall(Call):
         """For a command that ends somebody's access in a named repository: name those of backstay.toml that it has left out."""
         if (named := self.access.named) is None:
             return
-        from backstay.config.model import Form
-        from backstay.text.plural import enumerated
-
         entries = named.configuration.repositories.values()
         others = [entry.name for entry in entries if entry.name != self.name and entry.form is not Form.PLAIN]
         if others:
@@ -266,8 +255,6 @@ def _works_on_copies() -> bool:
 
 def _require_use_of_passphrase(location: str) -> None:
     """Check the location before the user types a passphrase. The command would check it only afterwards."""
-    from backstay.blobs.location import parse_location
-
     parsed, is_new = parse_location(location), click.get_current_context().info_name == "init"
     if parsed.scheme != "file":
         return

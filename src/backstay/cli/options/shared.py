@@ -34,6 +34,8 @@ from backstay.durable import unsupported_operations
 from backstay.resolve import forwarding
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds, password_required, resolve
 from backstay.runtime import file_status
+lazy from backstay.config.search_path import find
+lazy from backstay.formats.times import read_time
 
 CONNECTION = "Connection (also from BACKSTAY_* and ETCDCTL_* variables)"
 OUTPUT = "Output"
@@ -168,8 +170,6 @@ def config_option(function: CommandBody) -> CommandBody:
 
 def chosen_file(config: str) -> Path:
     """The configuration file: `config`, or the first file that exists in the usual places. Raises `CONFIGURATION_NOT_FOUND`."""
-    from backstay.config.search_path import find
-
     # The path stays relative, so that messages show a short name such as `backstay.toml`.
     return find(config, invocation.current().environment, Path())
 
@@ -195,8 +195,6 @@ def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
 
     With `is_end`, the result for a day is the end of that day. Raises `USAGE`.
     """
-    from backstay.formats.times import read_time
-
     try:
         span = read_time(text)
         if span is None and text.isdecimal() and len(text) != len("20261125"):

@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from backstay import errors
+lazy from backstay.remote.statefulset.connection import Target
 
 OPTIONS = ("--kubeconfig", "--context", "--image")
 
@@ -40,8 +41,6 @@ def statefulset_options(command: Callable[..., Any]) -> Callable[..., Any]:
             if kubeconfig or context or image:
                 raise errors.USAGE.error("--kubeconfig, --context and --image can only be used with --statefulset")
             return command(*arguments, statefulset=None, **others)
-        from backstay.remote.statefulset.connection import Target
-
         target = Target(reference=statefulset, kubeconfig=kubeconfig, context=context, image=image)
         return command(*arguments, statefulset=target, **others)
 

@@ -12,6 +12,7 @@ from backstay.cli.grammar import TypedOption, Word
 from backstay.errors.known_values import current_shell
 from backstay.errors.suggest import OWN, Command, suggest
 from backstay.runtime.clock import SystemClock
+lazy from backstay.resolve.time_zones import require_zone
 
 _STATES = frozenset(("--at", "--at-a", "--at-b", "point", "points", "backup", "backups", "hold"))
 """The options and arguments whose value may be a time."""
@@ -26,8 +27,6 @@ _PASSWORD_IN_URL = re.compile(r"(?<=://)[^/@:]*:[^/@]*@")
 def require_zones(ctx: click.Context, words: Sequence[Word], written: Sequence[str]) -> None:
     """Raise `USAGE` if a time among the typed `words` is ambiguous. `written` are the parameters that name a path to write."""
     for value, time in _possible_times(ctx, written):
-        from backstay.resolve.time_zones import require_zone
-
         require_zone(time, SystemClock().now(), partial(_retyped, ctx, words, value, time))
 
 

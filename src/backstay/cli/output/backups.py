@@ -4,7 +4,6 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from string import Formatter
-from typing import TYPE_CHECKING
 
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
@@ -16,10 +15,8 @@ from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.tags import all_tags
 from backstay.text.plural import counted
 from backstay.text.values import Revision, compaction_text, size_text
-
-if TYPE_CHECKING:
-    from backstay.repository.archive.timeline import State
-    from backstay.repository.notes.verification_results import Fact, PointFact
+lazy from backstay.repository.archive.timeline import State
+lazy from backstay.repository.notes.verification_results import Fact, PointFact
 
 SEALED = Cell("encrypted", "-")
 """Printed instead of a value that can be read only with an identity."""

@@ -10,6 +10,8 @@ from datetime import datetime
 from enum import Enum
 from pathlib import PurePath
 
+lazy import yaml
+
 from backstay.cli.output.terminal import escape
 
 Plain = None | bool | int | float | str | list["Plain"] | dict[str, "Plain"]
@@ -55,8 +57,6 @@ def etcd_json(value: object) -> str:
 
 def yaml_text(value: object) -> str:
     """`value` as block-style YAML, without the last line break."""
-    import yaml
-
     text: str = yaml.safe_dump(plain(value), sort_keys=False, allow_unicode=True, width=120)
     if escape(text) != text:  # escape control characters, which YAML does in double quotes
         text = yaml.safe_dump(plain(value), sort_keys=False, allow_unicode=False, width=120)

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TextIO
+lazy import shutil
 
 from backstay.text.times import MONTHS
 
@@ -38,8 +39,6 @@ def fitted(stream: TextIO, environment: Mapping[str, str]) -> Iterator[None]:
     """
     columns = 0
     if stream.isatty():
-        import shutil  # slow to import
-
         columns = shutil.get_terminal_size((0, 0)).columns
     root = environment.get("BACKSTAY_HOST_ROOT", "").rstrip("/") if columns else ""
     width = _width.set(columns if columns >= NARROWEST else None)

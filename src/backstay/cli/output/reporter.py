@@ -19,6 +19,8 @@ from backstay.cli.diagnostic_log import printed_log
 from backstay.cli.output.terminal import coloured, escape, escape_message, wants_colours
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.telemetry.progress import LoggedProgress, Progress, SilentProgress
+lazy from backstay.cli.output.line_wrap import fitted, from_here, paragraph
+lazy from backstay.cli.output.progress_bar import BarProgress
 
 PATIENCE_SECONDS = 1.0
 """The time before a waiting user gets a progress display."""
@@ -74,8 +76,6 @@ class Reporting:
         if self.json_phases or self.log_format is LogFormat.JSON:
             return JsonProgress(SystemClock())
         if self.progress is ProgressMode.ALWAYS or sys.stderr.isatty():
-            from backstay.cli.output.progress_bar import BarProgress
-
             return BarProgress(always=self.progress is ProgressMode.ALWAYS)
         return SilentProgress()
 
@@ -151,8 +151,6 @@ def for_terminal(text: str, environment: Mapping[str, str] | None = None) -> str
     """Format `text` for stderr. Control characters are escaped even in a pipe, because logs are read on terminals too."""
     if not sys.stderr.isatty():
         return escape(text)
-    from backstay.cli.output.line_wrap import fitted, from_here, paragraph
-
     environment = invocation.current().environment if environment is None else environment
     with fitted(sys.stderr, environment):
         text = "\n".join(paragraph(line, indent="    ") for line in escape(from_here(text)).splitlines())

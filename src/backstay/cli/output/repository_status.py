@@ -12,6 +12,8 @@ from backstay.resolve.retention_policy import with_entry_of
 from backstay.resolve.status.repository import read_status
 from backstay.runtime.workers import outcome
 from backstay.telemetry import SilentReporter
+lazy from backstay.resolve.status.configured import configured_statuses
+lazy from backstay.resolve.status.plain import read_plain_status
 
 
 def repository_statuses(location: str, cluster: str, access: Access, reporting: Reporting) -> list[ClusterStatus]:
@@ -24,8 +26,6 @@ def repository_statuses(location: str, cluster: str, access: Access, reporting: 
     try:
         status = read_status(location, cluster, access, reporting, without=[one.name for one in configured])
     except errors.RepositoryMissing:
-        from backstay.resolve.status.plain import read_plain_status
-
         plain = outcome(lambda: read_plain_status(location, cluster, access))
         if not plain or isinstance(plain, errors.BackstayError):
             raise
@@ -46,8 +46,6 @@ def _with_promises(statuses: list[ClusterStatus], location: str, cluster: str, a
     access = with_entry_of(location, access)
     if (named := access.named) is None:
         return statuses
-    from backstay.resolve.status.configured import configured_statuses
-
     verdicts = {found.cluster: found for found in statuses}
     for configured in named.configuration.clusters_of(named.entry.name):
         if cluster in ("", configured.name):

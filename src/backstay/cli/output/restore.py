@@ -2,7 +2,6 @@
 
 import shutil
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from backstay.cli import invocation
 from backstay.cli.output.line_wrap import paragraph, wrapped_lines
@@ -11,9 +10,7 @@ from backstay.errors.suggest import OWN, ROUTINE, suggest
 from backstay.snapshot.restore import RestorePlan
 from backstay.text.plural import counted
 from backstay.text.values import NO_COMPACTION, size_text
-
-if TYPE_CHECKING:
-    from backstay.resolve.snapshot_restore import RestoreOutput
+lazy from backstay.resolve.snapshot_restore import RestoreOutput
 
 
 def restored_text(

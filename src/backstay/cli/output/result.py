@@ -10,6 +10,7 @@ from backstay.cli.options.shared import Format
 from backstay.cli.output.json_yaml import json_text
 from backstay.cli.output.line_wrap import fitted, from_here
 from backstay.cli.output.terminal import coloured, escape, terminal_text, wants_colours
+lazy from backstay.cli.output.json_yaml import yaml_text
 
 
 def show(value: object, output: Format, table: Callable[[], str]) -> None:
@@ -17,8 +18,6 @@ def show(value: object, output: Format, table: Callable[[], str]) -> None:
     if output is Format.JSON:
         text = json_text(value, pretty=sys.stdout.isatty())
     elif output is Format.YAML:
-        from backstay.cli.output.json_yaml import yaml_text
-
         text = yaml_text(value)
     else:
         show_text(table)
@@ -32,8 +31,6 @@ def show_each(values: Iterable[object], output: Format) -> None:
     pretty = sys.stdout.isatty()
     begin, between, end = ("[\n  ", ",\n  ", "\n]") if pretty else ("[", ",", "]")
     if output is Format.YAML:
-        from backstay.cli.output.json_yaml import yaml_text
-
         begin, between, end = "", "\n", ""
     is_empty = True
     for value in values:

@@ -93,7 +93,6 @@ def painted(text: str, colour: str, colours: bool) -> str:
 
 def coloured(text: str) -> str:
     """Colour the severity at the beginning of each line."""
-    import click
 
     def paint(found: re.Match[str]) -> str:
         colour = _FOREGROUND[(found.lastindex or 1) - 1]

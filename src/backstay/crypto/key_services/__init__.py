@@ -15,6 +15,8 @@ from backstay import errors
 from backstay.crypto.key_services.addresses import AWS_KMS, VAULT_TRANSIT
 from backstay.crypto.key_slots import AGE, AgeRecipient, SlotContext, SlotRecipient
 from backstay.runtime.clock import Clock, SystemClock
+lazy from backstay.crypto.key_services.aws_kms import AwsKms
+lazy from backstay.crypto.key_services.vault import VaultTransit
 
 IDENTITY_WORD = "kms"
 """The value of `--identity` that means: use the key services that are recipients."""
@@ -65,12 +67,8 @@ class KeyServices:
 
     def _make(self, kind: str, public: str) -> KeyService:
         if kind == VAULT_TRANSIT:
-            from backstay.crypto.key_services.vault import VaultTransit
-
             return VaultTransit(public, self._environment, self._clock)
         if kind == AWS_KMS:
-            from backstay.crypto.key_services.aws_kms import AwsKms
-
             return AwsKms(public, self._environment, self._clock)
         raise errors.REPOSITORY_NEWER.error(
             "the repository is encrypted to a kind of key that this release of backstay does not support",

@@ -14,6 +14,9 @@ from backstay.host.logs import LONGEST, SHORT_LIFE_SECONDS, time_of
 from backstay.kube.event_time import last_observed
 from backstay.kube.safe_access import text
 from backstay.kube.values import JsonObject
+lazy from backstay.kube.decode import ValueDecoder
+lazy from backstay.kube.decode.plan import Plans
+lazy from backstay.kube.schema import shipped_table
 
 _KILLING = re.compile(r"failed (liveness|startup) probe")
 _MOST_EVENTS = 200
@@ -21,10 +24,6 @@ _MOST_EVENTS = 200
 
 def read_probe_failure(facts: Facts) -> str:
     """As `probe_failure`, for the pod that kubeadm names after its member. Raises the errors of the call."""
-    from backstay.kube.decode import ValueDecoder
-    from backstay.kube.decode.plan import Plans
-    from backstay.kube.schema import shipped_table
-
     if facts.options is None or facts.installation is None:
         return ""
     prefix = f"/registry/events/kube-system/etcd-{facts.installation.name}.".encode()

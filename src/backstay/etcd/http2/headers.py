@@ -7,6 +7,8 @@ answers.
 import functools
 from collections.abc import Callable, Mapping
 
+lazy from hpack import Decoder, HPACKError
+
 from backstay.etcd.http2.frames import ProtocolError
 
 _POST, _HTTP, _HTTPS = 0x83, 0x86, 0x87
@@ -94,8 +96,6 @@ class HeaderReader:
 
 
 def _decoder() -> Callable[[bytes], dict[bytes, bytes]]:
-    from hpack import Decoder, HPACKError
-
     decoder = Decoder()
 
     def decode(block: bytes) -> dict[bytes, bytes]:

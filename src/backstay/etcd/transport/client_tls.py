@@ -10,7 +10,10 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime
-from typing import TYPE_CHECKING
+
+lazy from cryptography import x509
+lazy from cryptography.exceptions import UnsupportedAlgorithm
+lazy from cryptography.hazmat.primitives import serialization
 
 from backstay import errors
 from backstay.etcd.connection_options import Credentials, Endpoint
@@ -18,9 +21,6 @@ from backstay.etcd.credential_files import unreadable
 from backstay.https.pem import Block, blocks_of, tidy_pem
 from backstay.https.tls import Trust, client_context
 from backstay.runtime.clock import Clock
-
-if TYPE_CHECKING:
-    from cryptography import x509
 
 SIZE_LIMIT_BYTES = 4 << 20
 
@@ -144,8 +144,6 @@ def _expired(path: str, when: datetime, next_step: str) -> errors.BackstayError:
 
 
 def _certificates(path: str, content: bytes) -> list[x509.Certificate]:
-    from cryptography import x509
-
     try:
         return x509.load_pem_x509_certificates(_readable(content, "CERTIFICATE"))
     except ValueError as problem:
@@ -161,9 +159,6 @@ def _check_dates(path: str, certificate: x509.Certificate, now: datetime) -> Non
 
 
 def _check_key(credentials: Credentials, leaf: x509.Certificate, content: bytes) -> None:
-    from cryptography.exceptions import UnsupportedAlgorithm
-    from cryptography.hazmat.primitives import serialization
-
     try:
         key = serialization.load_pem_private_key(_readable(content, "PRIVATE KEY"), password=None)
     except TypeError as problem:

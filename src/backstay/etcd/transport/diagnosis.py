@@ -9,6 +9,8 @@ import socket
 import ssl
 from collections.abc import Iterable
 
+lazy from cryptography import x509
+
 from backstay import errors
 from backstay.errors.suggest import fragment
 from backstay.etcd import timeouts
@@ -107,8 +109,6 @@ def _certificate(endpoint: Endpoint) -> bytes:
 
 def _is_nameless(endpoint: Endpoint) -> bool:
     """Whether the server's certificate has no subject alternative names."""
-    from cryptography import x509
-
     try:
         x509.load_der_x509_certificate(_certificate(endpoint)).extensions.get_extension_for_class(
             x509.SubjectAlternativeName

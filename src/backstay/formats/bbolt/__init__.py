@@ -5,19 +5,14 @@ is wrong (`findings` has the kinds of findings, `quick_check` the fast path); `b
 in a single pass; `append` adds to an existing file.
 """
 
-from typing import TYPE_CHECKING
-
 from backstay.formats.bbolt.layout import Buffer, Meta
 from backstay.formats.bbolt.pages import Elements, Leaf
 from backstay.formats.bbolt.reader import Bucket, Database, open_database
-from backstay.runtime.lazy_imports import lazy_names
-
-if TYPE_CHECKING:
-    from backstay.formats.bbolt.append import Extension, extend
-    from backstay.formats.bbolt.appended_bucket import Grown
-    from backstay.formats.bbolt.builder import build
-    from backstay.formats.bbolt.check import StructureCheck
-    from backstay.formats.bbolt.page_writer import PagePlace, PageWriter, Sink
+lazy from backstay.formats.bbolt.append import Extension, extend
+lazy from backstay.formats.bbolt.appended_bucket import Grown
+lazy from backstay.formats.bbolt.builder import build
+lazy from backstay.formats.bbolt.check import StructureCheck
+lazy from backstay.formats.bbolt.page_writer import PagePlace, PageWriter, Sink
 
 __all__ = [
     "Bucket",
@@ -36,18 +31,3 @@ __all__ = [
     "extend",
     "open_database",
 ]
-
-# Programs that only read a file do not need the modules that check or write files, so these are loaded at their first use.
-__getattr__ = lazy_names(
-    __name__,
-    {
-        "build": "builder",
-        "StructureCheck": "check",
-        "Extension": "append",
-        "extend": "append",
-        "Grown": "appended_bucket",
-        "PagePlace": "page_writer",
-        "PageWriter": "page_writer",
-        "Sink": "page_writer",
-    },
-)

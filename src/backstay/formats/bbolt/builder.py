@@ -14,7 +14,6 @@ offset 0, once the rest is on stable storage: until then the file is not a datab
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain
-from typing import TYPE_CHECKING
 
 from backstay.errors import FormatError
 from backstay.formats.bbolt import layout
@@ -23,9 +22,7 @@ from backstay.formats.bbolt.layout import Item, Meta
 from backstay.formats.bbolt.page_writer import BATCH_BYTES, PageWriter, Sink, check_order, leaf_image, refused
 from backstay.formats.crc32c import extend as extend_checksum
 from backstay.runtime import native
-
-if TYPE_CHECKING:
-    from backstay.formats.bbolt.appended_bucket import OldLeaves
+lazy from backstay.formats.bbolt.appended_bucket import OldLeaves
 
 _FIRST_TRANSACTION = 2
 

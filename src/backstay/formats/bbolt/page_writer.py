@@ -5,15 +5,12 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
-from typing import TYPE_CHECKING
 
 from backstay.errors import FormatError
 from backstay.formats import crc32c
 from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.layout import Item
-
-if TYPE_CHECKING:
-    from backstay.formats.bbolt.appended_bucket import Grown, OldLeaves
+lazy from backstay.formats.bbolt.appended_bucket import Grown, OldLeaves
 
 Sink = Callable[[list[bytes]], None]
 """Takes the next bytes of the file, starting with page 2."""

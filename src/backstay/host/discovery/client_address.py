@@ -7,6 +7,8 @@ from dataclasses import replace
 from functools import lru_cache, partial
 from pathlib import Path
 
+lazy from cryptography import x509
+
 from backstay.errors.suggest import NO_COMMAND
 from backstay.errors.unknown import Maybe
 from backstay.host.discovery.installation import Installation
@@ -14,6 +16,7 @@ from backstay.host.discovery.listen_addresses import addresses_with_server
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, EVERYWHERE, host_of, port_of, urls_of
 from backstay.host.probe import Probe
 from backstay.https.loopback import is_loopback
+lazy from backstay.https.certificate_names import is_valid_for, names_of
 
 _TRY_SECONDS = 1.0
 _REMEMBERED_SECONDS = 30
@@ -50,10 +53,6 @@ def verified_as(etcd: Installation, name: str) -> Installation:
 
 def certified_hosts(etcd: Installation, hosts: Iterable[str]) -> list[str]:
     """Return the `hosts` for which etcd's server certificate is valid; none if the certificate cannot be read."""
-    from cryptography import x509  # slow to import, and rarely needed
-
-    from backstay.https.certificate_names import is_valid_for, names_of
-
     try:
         names = names_of(x509.load_pem_x509_certificate(etcd.paths["cert-file"].read_bytes()))
     except KeyError, OSError, ValueError:

@@ -12,6 +12,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+lazy from cryptography import x509
+
 from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import etcd_flags, systemd_unit
 from backstay.host.discovery.default_route import first_address, local_addresses
@@ -141,8 +143,6 @@ def _default_peer_address(files: HostFiles, data_dir: str) -> str:
 
     k0s writes its choice into the peer certificate at each start. That is better evidence, as long as this host has the address.
     """
-    from cryptography import x509
-
     with contextlib.suppress(OSError, ValueError, x509.ExtensionNotFound):
         certificate = x509.load_pem_x509_certificate(files.read_bytes(f"{data_dir}/pki/etcd/peer.crt"))
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value

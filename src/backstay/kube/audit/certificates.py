@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
+lazy from cryptography import x509
+
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.kube.redaction import is_secret
 from backstay.kube.values import KubernetesObject
@@ -56,8 +58,6 @@ class CertificateAudit:
 
 
 def _certificates(value: str) -> Iterator[tuple[str, datetime]]:
-    from cryptography import x509
-
     try:
         pem = base64.b64decode(value, validate=True)
     except binascii.Error, ValueError:

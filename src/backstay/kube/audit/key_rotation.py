@@ -17,6 +17,7 @@ from backstay import errors
 from backstay.errors.suggest import OWN, suggest
 from backstay.kube.audit.encryption import rewrite_command
 from backstay.kube.encryption.providers import KEY_SIZES
+lazy from backstay.kube.encryption.yaml_document import plain, read_document, write_document
 
 PROVIDERS = tuple(sorted(KEY_SIZES, reverse=True))
 """Providers that need no service. secretbox comes first: aescbc does not authenticate, and aesgcm allows few writes per key."""
@@ -41,8 +42,6 @@ def encryption_remedy(
     `present` is the API server's present configuration, which the caller has checked with `read_configuration`. Its resources stay
     encrypted, and its keys stay, so that old values can be read. Raises `USAGE` if `provider` is not one of `PROVIDERS`.
     """
-    from backstay.kube.encryption.yaml_document import write_document
-
     if provider not in PROVIDERS:
         raise errors.USAGE.error(
             f"{provider!r} is not an encryption provider", next_step=f"choose one of {', '.join(PROVIDERS)}"
@@ -80,8 +79,6 @@ def encryption_remedy(
 
 
 def _entries(present: str) -> list[dict[str, Any]]:
-    from backstay.kube.encryption.yaml_document import plain, read_document
-
     if not present:
         return []
     entries: list[dict[str, Any]] = plain(read_document(present).value)["resources"]

@@ -19,6 +19,7 @@ from backstay.sources.selection import Selection
 from backstay.sources.source import Source
 from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision
+lazy from backstay.sources.repository.source import RepositorySource
 
 
 def changes(
@@ -62,13 +63,11 @@ def differing(before: Objects, after: Objects, selection: Selection) -> Iterator
     if isinstance(before.source, StoredSource) and isinstance(after.source, StoredSource):
         found = before.source.differing_items(selection, at, after.source, at_after)
         return (Pair(*row) for row in found)
-    if selection == Selection() and not isinstance(before.source, StoredSource):
-        from backstay.sources.repository.source import RepositorySource  # most sources are files
-
-        if isinstance(before.source, RepositorySource) and isinstance(after.source, RepositorySource):
-            shared = before.source.differing_items(at, after.source, at_after, selection.seek)
-            if shared is not None:
-                return (Pair(*row) for row in shared)
+    may_share = selection == Selection() and not isinstance(before.source, StoredSource)
+    if may_share and isinstance(before.source, RepositorySource) and isinstance(after.source, RepositorySource):
+        shared = before.source.differing_items(at, after.source, at_after, selection.seek)
+        if shared is not None:
+            return (Pair(*row) for row in shared)
     return _merged(before.source, at, after.source, at_after, selection)
 
 

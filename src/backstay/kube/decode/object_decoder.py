@@ -6,8 +6,6 @@ The key has the object's name, and the value has its version and kind. Like the 
 `metadata.resourceVersion`, which is not stored: it is the revision of the last write.
 """
 
-from typing import TYPE_CHECKING
-
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.decode.plan import Plans
 from backstay.kube.decode.value import Decoded, ValueDecoder
@@ -17,9 +15,7 @@ from backstay.kube.release import Release
 from backstay.kube.schema import shipped_table
 from backstay.kube.values import Encoding, Identity, KubernetesObject, Problem
 from backstay.text.values import LeaseId, Revision
-
-if TYPE_CHECKING:  # most values are stored plain
-    from backstay.kube.encryption import Decryption
+lazy from backstay.kube.encryption import Decryption, label_of
 
 _NO_NAME = Identity("", "", "", "", "", "")
 
@@ -49,8 +45,6 @@ class ObjectDecoder:
         value, encrypted = item.value, ""
         decoded: Decoded | None = None
         if value.startswith(ENCRYPTED_MAGIC):
-            from backstay.kube.encryption import label_of
-
             encrypted = label_of(value)
             opened = self._open(item, identity)
             if isinstance(opened, Problem):
@@ -85,8 +79,6 @@ class ObjectDecoder:
 
     def _open(self, item: KeyValue, identity: Identity | None) -> bytes | Problem:
         if self._decryption is None:
-            from backstay.kube.encryption import label_of
-
             return Problem("encrypted", label_of(item.value))
         return self._decryption.open(item.key, (identity or _NO_NAME).group_resource, item.value)
 

@@ -13,6 +13,7 @@ from backstay.formats.protowire import BYTES, FIXED64, VARINT
 from backstay.kube.decode.special_types import CONVERTED, text
 from backstay.kube.release import Release
 from backstay.kube.schema import Field, Table
+lazy from backstay.kube.decode.schemaless import fields_by_number
 
 
 class StepKind(IntEnum):
@@ -224,6 +225,4 @@ def _map_step(
 
 
 def _unknown(data: bytes, start: int, end: int) -> Any:
-    from backstay.kube.decode.schemaless import fields_by_number
-
     return fields_by_number(data, start, end)

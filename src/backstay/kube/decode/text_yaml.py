@@ -5,7 +5,10 @@ Aliases are refused because a few of them can expand to gigabytes. Tags are refu
 
 from typing import Any
 
+lazy import yaml
+
 from backstay.errors import FormatError
+lazy from backstay.formats.yaml_limits import require_bounded
 
 LARGEST_BYTES = 2 << 20
 """YAML is slow to read, so larger values are refused. By default, etcd does not accept them either."""
@@ -13,10 +16,6 @@ LARGEST_BYTES = 2 << 20
 
 def decode(data: bytes) -> Any:
     """The YAML in `data` as a JSON value. Raises `FormatError`."""
-    import yaml
-
-    from backstay.formats.yaml_limits import require_bounded
-
     if len(data) > LARGEST_BYTES:
         raise FormatError("YAML is too large", offset=0)
 

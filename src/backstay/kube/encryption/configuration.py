@@ -19,16 +19,14 @@ import base64
 import binascii
 import re
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 from urllib.parse import urlsplit
 
 from backstay import errors
 from backstay.kube.encryption.decryption import IDENTITY, Decryption, IdentityProvider, Provider
 from backstay.kube.encryption.kms import TIMEOUT_SECONDS, KmsProvider, LocalKeys, Unwrap
 from backstay.kube.encryption.providers import KEY_SIZES, KeyProvider, NamedKey
-
-if TYPE_CHECKING:
-    from backstay.kube.encryption.yaml_document import Document
+lazy from backstay.kube.encryption.yaml_document import Document, Mistake, read_document
 
 _VERSIONS = {("apiserver.config.k8s.io/v1", "EncryptionConfiguration"), ("v1", "EncryptionConfig")}
 _REFUSED_GROUPS = ("extensions", "events.k8s.io")
@@ -50,8 +48,6 @@ def read_configuration(
     `where` names the file in errors. `local` has KMS keys that the user provides. For all other KMS keys, `connect` connects to the
     KMS plugins. Raises `ENCRYPTION_CONFIG_INVALID`.
     """
-    from backstay.kube.encryption.yaml_document import Mistake, read_document
-
     try:
         document = read_document(text)
     except Mistake as problem:

@@ -27,6 +27,7 @@ from backstay.errors import FormatError
 from backstay.formats import protowire
 from backstay.kube.encryption.providers import open_cbc, open_gcm
 from backstay.kube.values import Problem
+lazy from backstay.kube.encryption.yaml_document import Mistake, plain, read_document
 
 TIMEOUT_SECONDS = 3.0
 """An API server waits this long for a plugin, unless its configuration sets another timeout."""
@@ -210,8 +211,6 @@ def read_local_keys(text: str, where: str) -> LocalKeys:
     `unwrapped` maps a wrapped key or seed to the plain one, both in base64, for keys that a cloud service has unwrapped. Raises
     `ENCRYPTION_CONFIG_INVALID`.
     """
-    from backstay.kube.encryption.yaml_document import Mistake, plain, read_document
-
     try:
         document = plain(read_document(text).value)
     except Mistake as problem:

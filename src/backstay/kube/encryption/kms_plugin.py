@@ -10,6 +10,7 @@ from backstay import errors
 from backstay.errors import FormatError
 from backstay.formats import protowire
 from backstay.kube.encryption.kms import Unwrap, Wrapped, read_annotation
+lazy from backstay.crypto.kms.plugin import call
 
 _METHODS = {"v1": "/v1beta1.KeyManagementService/Decrypt", "v2": "/v2.KeyManagementService/Decrypt"}
 _V1 = b"v1beta1"
@@ -20,8 +21,6 @@ def plugin_at(endpoint: str, version: str) -> Unwrap:
     """A function that asks the plugin at `endpoint` (`unix:///run/kms.sock`) to unwrap keys. It connects on its first call."""
 
     def unwrap(wrapped: Wrapped) -> bytes:
-        from backstay.crypto.kms.plugin import call  # loads gRPC, which most commands do not need
-
         return _plain(call(endpoint, _METHODS[version], _request(wrapped, version), wrapped.timeout_seconds), endpoint)
 
     return unwrap
@@ -29,8 +28,6 @@ def plugin_at(endpoint: str, version: str) -> Unwrap:
 
 def key_id_at(endpoint: str, timeout_seconds: float) -> str:
     """The id of the key that the plugin uses now to wrap other keys. Raises `KMS_PLUGIN_FAILED`."""
-    from backstay.crypto.kms.plugin import call
-
     key_id = b""
     for number, content in _fields(call(endpoint, "/v2.KeyManagementService/Status", b"", timeout_seconds), endpoint):
         if number == 3:
@@ -40,8 +37,6 @@ def key_id_at(endpoint: str, timeout_seconds: float) -> str:
 
 def wrap_at(endpoint: str, plain: bytes, timeout_seconds: float) -> Wrapped:
     """Let the plugin wrap the key or seed `plain`. Raises `KMS_PLUGIN_FAILED`."""
-    from backstay.crypto.kms.plugin import call
-
     request = protowire.bytes_field(1, plain) + protowire.bytes_field(2, _REQUEST_NAME)
     source, key_id, annotations = b"", b"", list[tuple[str, bytes]]()
     for number, content in _fields(

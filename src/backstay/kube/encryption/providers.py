@@ -17,6 +17,12 @@ decrypt the bytes. The cryptography library is imported when a value is decrypte
 from collections.abc import Callable
 from typing import NamedTuple
 
+lazy from cryptography.exceptions import InvalidTag
+lazy from cryptography.hazmat.primitives.ciphers import Cipher
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+lazy from cryptography.hazmat.primitives.ciphers.algorithms import AES
+lazy from cryptography.hazmat.primitives.ciphers.modes import CBC
+
 from backstay.kube.encryption import secretbox
 from backstay.kube.envelope import encoding_of
 from backstay.kube.values import Encoding, Problem
@@ -86,10 +92,6 @@ def open_cbc(secret: bytes, body: bytes, etcd_key: bytes = b"") -> bytes | None:
 
 def encrypt_cbc(secret: bytes, plain: bytes, initialisation_vector: bytes) -> bytes:
     """Encrypt `plain` as aescbc does. The result does not include the label."""
-    from cryptography.hazmat.primitives.ciphers import Cipher
-    from cryptography.hazmat.primitives.ciphers.algorithms import AES
-    from cryptography.hazmat.primitives.ciphers.modes import CBC
-
     size = _BLOCK - len(plain) % _BLOCK
     encryptor = Cipher(AES(secret), CBC(initialisation_vector)).encryptor()
     return initialisation_vector + encryptor.update(plain + bytes([size]) * size) + encryptor.finalize()
@@ -109,10 +111,6 @@ def is_garbage(plain: bytes) -> bool:
 def _unpad_cbc(secret: bytes, body: bytes, etcd_key: bytes) -> bytes | None:
     if len(body) < 2 * _BLOCK or len(body) % _BLOCK:
         return None
-    from cryptography.hazmat.primitives.ciphers import Cipher
-    from cryptography.hazmat.primitives.ciphers.algorithms import AES
-    from cryptography.hazmat.primitives.ciphers.modes import CBC
-
     decryptor = Cipher(AES(secret), CBC(body[:_BLOCK])).decryptor()
     padded = decryptor.update(body[_BLOCK:]) + decryptor.finalize()
     size = padded[-1]
@@ -125,9 +123,6 @@ def open_gcm(secret: bytes, body: bytes, etcd_key: bytes) -> bytes | None:
     """Decrypt a value of aesgcm, or a payload of KMS."""
     if len(body) < _NONCE + _BLOCK:
         return None
-    from cryptography.exceptions import InvalidTag
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
     try:
         return AESGCM(secret).decrypt(body[:_NONCE], body[_NONCE:], etcd_key)
     except InvalidTag:

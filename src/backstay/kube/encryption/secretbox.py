@@ -8,6 +8,9 @@
 PyNaCl is imported when a box is opened or sealed, because most clusters have none.
 """
 
+lazy from nacl.exceptions import CryptoError
+lazy from nacl.secret import SecretBox
+
 NONCE_SIZE = 24
 _TAG_SIZE = 16
 
@@ -16,9 +19,6 @@ def open_box(key: bytes, box: bytes) -> bytes | None:
     """The plaintext of `box`; None if the key is wrong or the bytes were changed. The key has 32 bytes."""
     if len(box) < NONCE_SIZE + _TAG_SIZE:
         return None
-    from nacl.exceptions import CryptoError
-    from nacl.secret import SecretBox
-
     try:
         return SecretBox(key).decrypt(bytes(box))
     except CryptoError:
@@ -27,6 +27,4 @@ def open_box(key: bytes, box: bytes) -> bytes | None:
 
 def seal_box(key: bytes, nonce: bytes, plain: bytes) -> bytes:
     """The box that `open_box` opens. The nonce has 24 bytes and must be used only once per key."""
-    from nacl.secret import SecretBox
-
     return bytes(SecretBox(key).encrypt(plain, nonce))

@@ -8,7 +8,7 @@ import difflib
 import functools
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.formats.mvcc import KeyValue, Record
@@ -30,10 +30,8 @@ from backstay.sources.selection import Selection, seek_among
 from backstay.sources.source import NEWEST, Source
 from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision
-
-if TYPE_CHECKING:
-    from backstay.kube.encryption import Decryption
-    from backstay.repository.records import Seek
+lazy from backstay.kube.encryption import Decryption
+lazy from backstay.repository.records import Seek
 
 _DEFINITIONS = "customresourcedefinitions"
 _NO_NAME = Identity("", "", "", "", "", "")

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import groupby
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.inventory import beginning
@@ -17,9 +17,7 @@ from backstay.sources.selection import Selection
 from backstay.sources.source import Entry
 from backstay.sources.stored import StoredSource
 from backstay.text.values import NO_COMPACTION, Revision
-
-if TYPE_CHECKING:
-    from backstay.sources.repository.source import RepositorySource
+lazy from backstay.sources.repository.source import RepositorySource
 
 _OUTSIDE = "(no object)"
 """Keys that are neither objects nor in a folder."""
@@ -115,8 +113,6 @@ def _records(objects: Objects) -> tuple[Iterable[tuple[Entry, int]], Iterable[tu
     source, at = objects.source, objects.settings.at
     if isinstance(source, StoredSource):
         return source.live_sizes(at), source.superseded_sizes(at)
-    from backstay.sources.repository.source import RepositorySource  # most sources are files
-
     if isinstance(source, RepositorySource):
         return _records_in_one_pass(source, at)
     newest: dict[bytes, int] = {}

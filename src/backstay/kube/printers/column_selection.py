@@ -2,7 +2,6 @@
 
 import itertools
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from backstay.kube.printers.columns import part
 from backstay.kube.printers.kinds.custom import custom_columns
@@ -10,9 +9,7 @@ from backstay.kube.printers.kinds.table import WITHOUT_TABLE, columns_of, in_ord
 from backstay.kube.printers.tables import UNREADABLE, Section
 from backstay.kube.resources import Resource
 from backstay.kube.values import JsonObject, KubernetesObject
-
-if TYPE_CHECKING:
-    from backstay.kube.objects import Objects
+lazy from backstay.kube.objects import Objects
 
 _FIRST = 1000
 """How many objects are read before the columns are chosen."""

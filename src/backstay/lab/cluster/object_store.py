@@ -14,6 +14,11 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
+lazy from cryptography.hazmat.primitives.ciphers import Cipher
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+lazy from cryptography.hazmat.primitives.ciphers.algorithms import AES
+lazy from cryptography.hazmat.primitives.ciphers.modes import CBC
+
 from backstay.etcd import Client, ConnectionOptions, Credentials
 from backstay.kube.encryption import Decryption, read_configuration, secretbox
 from backstay.kube.encryption.providers import KeyProvider, NamedKey
@@ -189,14 +194,8 @@ def _seal(kind: str, key: NamedKey, etcd_key: bytes, plain: bytes) -> bytes:
     if kind == "secretbox":
         return secretbox.seal_box(key.secret, os.urandom(secretbox.NONCE_SIZE), plain)
     if kind == "aesgcm":
-        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
         nonce = os.urandom(12)
         return nonce + AESGCM(key.secret).encrypt(nonce, plain, etcd_key)
-    from cryptography.hazmat.primitives.ciphers import Cipher
-    from cryptography.hazmat.primitives.ciphers.algorithms import AES
-    from cryptography.hazmat.primitives.ciphers.modes import CBC
-
     start, padding = os.urandom(_BLOCK), _BLOCK - len(plain) % _BLOCK
     encryptor = Cipher(AES(key.secret), CBC(start)).encryptor()
     return start + encryptor.update(plain + bytes([padding]) * padding) + encryptor.finalize()

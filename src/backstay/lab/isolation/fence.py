@@ -18,6 +18,7 @@ from typing import Any
 from backstay.https.loopback import is_loopback
 from backstay.lab.isolation.addresses import Address
 from backstay.lab.isolation.process_marks import belongs_to_lab
+lazy from backstay import errors
 
 FILE = "lab.json"
 
@@ -39,8 +40,6 @@ def enable(directory: str) -> None:
             host, port = arguments
             if is_own(host, port, ports, directory):
                 return
-            from backstay import errors
-
             raise errors.ENDPOINT_UNREACHABLE.error(
                 refusal(host, port),
                 next_step="use the address of the lab's own etcd. To print it: "

@@ -24,6 +24,9 @@ import time
 from pathlib import Path
 from typing import Any
 
+lazy from backstay.lab.cluster.kubernetes_api import KubernetesApi
+lazy from backstay.lab.cluster.object_store import ObjectStore
+
 FIRST_NAMESPACES = ("default", "kube-node-lease", "kube-public", "kube-system")
 _SECONDS = 1.0
 _FILES = (
@@ -117,9 +120,6 @@ class Objects:
         with self._lock:
             if self._api is None:
                 sys.path += self._library.split(os.pathsep)
-                from backstay.lab.cluster.kubernetes_api import KubernetesApi
-                from backstay.lab.cluster.object_store import ObjectStore
-
                 self._api = KubernetesApi(ObjectStore(self._flags))
             status, body = self._api.answer(method, address, content, content_type)
             return status, json.dumps(body).encode()

@@ -2,13 +2,10 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.recover.join.plan import JoinPlan
-
-if TYPE_CHECKING:  # `work` imports the journal, which imports the plan of this package
-    from backstay.recover.step_context import Work
+lazy from backstay.recover.step_context import Work
 
 
 @dataclass(frozen=True, slots=True)

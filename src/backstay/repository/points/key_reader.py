@@ -24,6 +24,7 @@ from backstay.repository.records import RecordFields, Seek, StoredRecord
 from backstay.repository.run.frame_cache import FrameCache
 from backstay.repository.run.reader import RunReader
 from backstay.runtime import native
+lazy from backstay.repository.points.native_records import deleted_keys, streamed_fields, streamed_records
 
 _NEAR_FRAMES = 4
 """Reading this many frames costs no more than a second search in every run."""
@@ -197,16 +198,12 @@ class PointView:
     def _whole(self, *, is_state: bool) -> Iterator[StoredRecord]:
         readers = self._chain if is_state else self._readers
         if _is_for_extension(readers):
-            from backstay.repository.points.native_records import streamed_records
-
             return streamed_records(self.point, readers, is_state=is_state)
         return self.point.state() if is_state else self.point.everything()
 
     def _whole_fields(self, *, is_state: bool) -> Iterator[RecordFields]:
         readers = self._chain if is_state else self._readers
         if _is_for_extension(readers):
-            from backstay.repository.points.native_records import streamed_fields
-
             return streamed_fields(self.point, readers, is_state=is_state)
         return (record.fields for record in self._whole(is_state=is_state) if record.key)
 
@@ -229,11 +226,11 @@ class PointView:
 
 def _deleted_keys(reader: RunReader, revisions: range, seek: Seek) -> Iterator[bytes]:
     since = revisions.start
-    if native.absent is None:
-        from backstay.repository.points.native_records import deleted_keys
-
-        if (found := deleted_keys(reader.frames_within(seek=seek, since=since), revisions)) is not None:
-            return (key for key in found if seek(key) == key)
+    if (
+        native.absent is None
+        and (found := deleted_keys(reader.frames_within(seek=seek, since=since), revisions)) is not None
+    ):
+        return (key for key in found if seek(key) == key)
     records = reader.within(b"", b"", seek=seek, since=since)
     return (record.key for record in records if record.key and record.tombstone and record.main in revisions)
 

@@ -44,6 +44,9 @@ from backstay.resolve.saved_files import last_report, read_saved_backups
 from backstay.runtime import file_status
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
+lazy from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
+lazy from backstay.resolve.status.configured import cluster_status
+lazy from backstay.resolve.status.remembered import remembered_troubles
 
 _BREAKS_SECONDS = 6.0
 
@@ -209,12 +212,7 @@ def _read_troubles(
 ) -> tuple[Finding, ...]:
     """With a configuration, a place that it no longer names was given up."""
     if (cluster := places.cluster) is None:
-        from backstay.resolve.status.remembered import remembered_troubles
-
         return remembered_troubles(last_backups, access, host)
-    from backstay.resolve.destinations import Wiring, promised_to
-    from backstay.resolve.status.configured import cluster_status
-
     wiring = replace(Wiring.of(access, SilentReporter()), reads_only_new=True)
     silence = errors.STORAGE_UNREACHABLE.error("the server of its file system does not answer")
     silent = dict.fromkeys(silent_repositories(cluster, host), silence)
@@ -240,7 +238,6 @@ def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup
 
 def _ask_copies[T](cluster: Cluster, access: Access, host: Host, ask: Callable[[object], Iterable[T]]) -> tuple[T, ...]:
     """What `ask` finds in the repositories that answer soon. `backstay status` reports the others."""
-    from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
 
     def read(copy: ConfiguredCopy) -> tuple[T, ...]:
         with copy.open() as opened:

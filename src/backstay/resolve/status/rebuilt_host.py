@@ -12,6 +12,9 @@ from backstay.config.model import Cluster
 from backstay.errors.suggest import in_a_row
 from backstay.resolve.repositories import Access
 from backstay.runtime import file_status
+lazy from backstay.recover import journal_lines
+lazy from backstay.recover.states import NEW_HOST_STEP, State, state_of
+lazy from backstay.resolve.recovery.backup_setup import has_all_keys, lacks_all_keys, mount_first, setup_commands
 
 _JOURNALS = "var/lib/backstay/recover"
 
@@ -23,8 +26,6 @@ def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None,
     """
     if not os.path.isdir(access.root / _JOURNALS):  # most hosts, which then need not load the recovery
         return []
-    from backstay.resolve.recovery.backup_setup import has_all_keys, lacks_all_keys, mount_first, setup_commands
-
     rebuilt = _time_of_rebuild(access, is_by_hand=lacks_all_keys(cluster, access))
     if rebuilt is None or (newest is not None and newest > rebuilt + interval):
         return []
@@ -40,9 +41,6 @@ def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None,
 
 def _time_of_rebuild(access: Access, *, is_by_hand: bool) -> datetime | None:
     """The time of the recovery that has installed this machine's files. If a person has done that, any recovery counts."""
-    from backstay.recover import journal_lines
-    from backstay.recover.states import NEW_HOST_STEP, State, state_of
-
     with suppress(OSError, errors.FormatInvalid):  # only root reads journals, and `doctor` reports a damaged one
         for path in journal_lines.paths(access.root / _JOURNALS, newest_first=True):
             lines = journal_lines.read(path)

@@ -11,6 +11,9 @@ from backstay.durable import LocalDisk
 from backstay.durable.state_directory import CLUSTER_JOURNALS, RECOVERY_JOURNALS
 from backstay.errors.findings import Finding, Severity
 from backstay.resolve.repositories import Access
+lazy from backstay.doctor.subjects.installation import PKI_NOT_RESTORED
+lazy from backstay.host import LocalHost
+lazy from backstay.recover.host.saved_pki import awaited_pki
 
 
 def lockout_findings(cluster: Cluster, access: Access, now: datetime) -> list[Finding]:
@@ -18,10 +21,6 @@ def lockout_findings(cluster: Cluster, access: Access, now: datetime) -> list[Fi
     journals = (access.root / top.lstrip("/") for top in (RECOVERY_JOURNALS, CLUSTER_JOURNALS))
     if not any(map(os.path.isdir, journals)):  # most hosts, which then need not load the modules below
         return []
-    from backstay.doctor.subjects.installation import PKI_NOT_RESTORED
-    from backstay.host import LocalHost
-    from backstay.recover.host.saved_pki import awaited_pki
-
     with suppress(OSError, errors.BackstayError):  # only root can read the journals
         if awaited_pki(LocalHost(access.root), LocalDisk(), now) is not None:
             finding = PKI_NOT_RESTORED.at("this host", "it does not have the saved CA and service account signing key")

@@ -13,6 +13,7 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.resolve.repositories import Access
+lazy from backstay.resolve.deployments import deployment_from
 
 TIMER_REMOVED = declare(
     "timer-removed",
@@ -73,8 +74,6 @@ def timer_note(cluster: Cluster, access: Access, newest: datetime | None, interv
 
 
 def _slowness(timer: Path, cluster: Cluster, access: Access) -> Finding | None:
-    from backstay.resolve.deployments import deployment_from
-
     installed = _minutes_of(timer)
     if installed is None or access.configuration is None:
         return None

@@ -15,14 +15,12 @@ not support.
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Literal, NewType, Protocol
+from typing import Literal, NewType, Protocol
 
 from backstay.errors import BackstayError
 from backstay.formats.mvcc import KeyValue
 from backstay.server.calls.methods import Op
-
-if TYPE_CHECKING:
-    from backstay.runtime.native import extension
+lazy from backstay.runtime.native import extension
 
 Conn = NewType("Conn", int)
 """A client's connection."""

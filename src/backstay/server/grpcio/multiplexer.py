@@ -19,7 +19,7 @@ before the first call, and cannot share the port.
 import asyncio
 import logging
 import socket
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from backstay.server.calls.contract import Peer
 from backstay.server.grpcio.http2_guard import Http2Guard
@@ -29,9 +29,7 @@ from backstay.server.listeners import timeouts
 from backstay.server.listeners.frontend import HTTP2_LOG, HttpProtocol
 from backstay.server.listeners.listener import Listener, Serves, TlsFiles
 from backstay.server.listeners.sockets import SocketFile, bind
-
-if TYPE_CHECKING:
-    from backstay.server.listeners.tls import ServerTls
+lazy from backstay.server.listeners.tls import ServerTls
 
 PREFACE_BEGIN = b"PRI"
 """No method of HTTP/1.1 begins with these letters."""
@@ -317,10 +315,6 @@ async def _connected(name: str, to: str) -> socket.socket:
 
 
 def _server_tls(files: TlsFiles) -> ServerTls:
-    from backstay.server.listeners.tls import (
-        ServerTls,  # loading its cryptography takes a tenth of a server's start time
-    )
-
     return ServerTls(files)
 
 

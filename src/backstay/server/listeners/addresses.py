@@ -6,6 +6,7 @@ from dataclasses import replace
 from backstay.server.listeners.listener import Listener, Serves, TlsFiles
 from backstay.server.listeners.sockets import bind
 from backstay.server.settings import ServerSettings, TlsSettings, Url
+lazy from backstay.server.listeners.tls import ServerTls
 
 
 class Addresses:
@@ -18,8 +19,6 @@ class Addresses:
         wanted = _listeners_of(settings)
         for listener in wanted:
             if listener.tls is not None:
-                from backstay.server.listeners.tls import ServerTls  # slow to import, and needed only with TLS
-
                 ServerTls(listener.tls)
         self.sockets: tuple[socket.socket, ...] = ()
         self.listeners: tuple[Listener, ...] = ()

@@ -6,7 +6,6 @@ import resource
 import socket
 from collections.abc import Sequence
 from itertools import zip_longest
-from typing import TYPE_CHECKING
 
 from backstay.errors import BackstayError
 from backstay.runtime import native
@@ -26,10 +25,9 @@ from backstay.server.native.inbox import FIRST_NUMBER, WireInbox
 from backstay.server.native.notices import NoticeHandler
 from backstay.server.shutdown import Shutdown, WaitFor
 from backstay.telemetry.histograms import Durations
-
-if TYPE_CHECKING:
-    from backstay.runtime.native import extension
-    from backstay.server.listeners.mtls_certificates import ListenerCertificates
+lazy from backstay.runtime.native import extension
+lazy from backstay.server.listeners.mtls_certificates import ListenerCertificates
+lazy from backstay.server.native.tls import wire_tls
 
 OWN_FILES = 64
 """File descriptors that are reserved for the log, checkpoints, and clients of HTTP/1.1, which need three each."""
@@ -140,10 +138,6 @@ _EVENTS = (Op.OPEN, Op.MESSAGE, Op.HALF_CLOSE, Op.CANCEL)
 
 
 def _certificates(files: TlsFiles) -> ListenerCertificates[extension.TlsConfig]:
-    # Importing these modules takes a tenth of a server's start time, so import them only with TLS.
-    from backstay.server.listeners.mtls_certificates import ListenerCertificates
-    from backstay.server.native.tls import wire_tls
-
     return ListenerCertificates(files, wire_tls)
 
 

@@ -10,7 +10,6 @@ from concurrent.futures import Executor
 from contextlib import contextmanager, suppress
 from functools import partial
 from time import perf_counter
-from typing import TYPE_CHECKING
 
 from backstay.errors import BackstayError
 from backstay.server.calls.contract import Call, CallId, Conn, Handler, Journal, Peer, Reply, Status, StreamId
@@ -18,9 +17,7 @@ from backstay.server.calls.inbox import LIST_LIMIT, Inbox
 from backstay.server.calls.status_codes import OK, UNKNOWN, status_of
 from backstay.server.event_loop import ServerLoop
 from backstay.store.request_errors import Refused
-
-if TYPE_CHECKING:
-    from backstay.runtime.native import extension
+lazy from backstay.runtime.native import extension
 
 FIRST_NUMBER = 1 << 48
 """The lowest number of a connection, call or stream of the wire. Connections and calls of HTTP/1.1 have lower numbers."""

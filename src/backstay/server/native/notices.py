@@ -4,7 +4,6 @@ import asyncio
 import logging
 import socket
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 from google.protobuf.message import DecodeError
 
@@ -17,9 +16,8 @@ from backstay.server.listeners.listener import Listener
 from backstay.server.listeners.mtls_certificates import ListenerCertificates
 from backstay.server.native.inbox import WireInbox
 from backstay.telemetry.log import fields
-
-if TYPE_CHECKING:
-    from backstay.runtime.native import extension
+lazy from backstay.runtime.native import extension
+lazy from backstay.server.native.signatures import is_valid
 
 _Joining = asyncio.Task[tuple[asyncio.Transport, asyncio.BaseProtocol]]
 
@@ -95,8 +93,6 @@ class NoticeHandler:
     ) -> None:
         peer = self._certificates[listener_index].peer("", certificate)
         if peer is not None and unverified is not None:
-            from backstay.server.native.signatures import is_valid  # few clients need it
-
             peer = peer if is_valid(certificate, *unverified) else None
             if peer is None:
                 self._refused(self._inbox.peer(conn).address, "the signature with the client's key is invalid")

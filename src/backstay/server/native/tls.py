@@ -5,7 +5,6 @@ server listens, and the server uses the grpcio frontend with OpenSSL instead.
 """
 
 import ssl
-from typing import TYPE_CHECKING
 
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
@@ -15,9 +14,7 @@ from backstay.runtime import native
 from backstay.server.listeners.frontend import Unservable
 from backstay.server.listeners.listener import TlsFiles
 from backstay.server.listeners.mtls_certificates import read_certificates, read_file, wants_client_certificate
-
-if TYPE_CHECKING:
-    from backstay.runtime.native import extension
+lazy from backstay.runtime.native import extension
 
 CURVES = ("secp256r1", "secp384r1")
 RSA_BITS = range(2048, 8193)

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
 from time import perf_counter
-from typing import TYPE_CHECKING, BinaryIO, NamedTuple
+from typing import BinaryIO, NamedTuple
 
 from backstay.errors import BackstayError, FormatError
 from backstay.formats.data_directory import DATABASE, SNAP
@@ -46,9 +46,7 @@ from backstay.store.request_errors import Refused
 from backstay.store.state import StoreState
 from backstay.store.tokens import PasswordHashes, TokenProvider
 from backstay.text.values import ClusterId, MemberId, Revision
-
-if TYPE_CHECKING:
-    from backstay.runtime.native import extension
+lazy from backstay.runtime.native import extension
 
 NO_IDENTITY = (MemberId(0), ClusterId(0))
 """Stands for the ids of member and cluster until they have been read from the data directory."""

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from backstay import errors
 from backstay.server.settings.flag_table import FLAGS, RENAMED
 from backstay.server.settings.flag_types import Given, Notice, variable_of
+lazy from backstay.server.settings.config_file import read_settings
 
 CONFIG_FILE = "config-file"
 _PREFIX = "ETCD_"
@@ -24,8 +25,6 @@ def gather(
     """The text of each setting, by the name of its flag without dashes. Raises `SETTING_INVALID`, and errors of `read_file`."""
     path = flags.get(CONFIG_FILE) or environment.get(variable_of(CONFIG_FILE), "")
     if path:
-        from backstay.server.settings.config_file import read_settings
-
         found, notices = read_settings(read_file(path), path)
         text = "loaded server configuration, other configuration command line flags and environment variables will be ignored"
         return found, [Notice(f"{text} if provided", warns=False, fields={"path": path}), *notices]

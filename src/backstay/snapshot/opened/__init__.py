@@ -6,15 +6,11 @@ detects changes while they are read. `store` has the class `OpenedStore`, and `d
 `downloads` names files that came from a bucket.
 """
 
-from typing import TYPE_CHECKING, Any
-
 from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, refuse_living, source_error
 from backstay.snapshot.opened.open import lacks_its_log, open_file, open_store
 from backstay.snapshot.opened.store import OpenedStore
 from backstay.snapshot.opened.unpack import Unpacking
-
-if TYPE_CHECKING:
-    from backstay.snapshot.opened.data_directory import open_directory
+lazy from backstay.snapshot.opened.data_directory import open_directory
 
 __all__ = [
     "TRAILER_SIZE",
@@ -28,12 +24,3 @@ __all__ = [
     "refuse_living",
     "source_error",
 ]
-
-
-def __getattr__(name: str) -> Any:
-    """Import `open_directory` on first use, because most commands do not need the modules for logs."""
-    if name == "open_directory":
-        from backstay.snapshot.opened.data_directory import open_directory
-
-        return open_directory
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -12,6 +12,7 @@ import re
 from pathlib import Path
 
 from backstay.errors.suggest import OWN, Word, fragment, suggest
+lazy from backstay.durable import is_temporary
 
 HEAD_BYTES = 512
 """How many bytes of a file are needed to recognise it. The signature of a tar archive begins at byte 257."""
@@ -102,10 +103,6 @@ def packing(head: bytes, name: str) -> str:
 
 def is_unfinished(name: str) -> bool:
     """Whether a file of this name was never completed."""
-    from backstay.durable import (
-        is_temporary,
-    )  # imported here, because commands that only read need nothing else from it
-
     return name.lower().endswith(UNFINISHED) or is_temporary(Path(name))
 
 

@@ -7,6 +7,7 @@ import itertools
 from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple, cast
+lazy import tarfile
 
 from backstay import errors
 from backstay.errors.suggest import OWN, suggest
@@ -23,6 +24,7 @@ from backstay.snapshot.opened.file_type import (
     is_unfinished,
     packing,
 )  # fmt: skip
+lazy from backstay.snapshot.opened import compression, zip_tar
 
 _MOST_NAMED = 3
 _MOST_UNPACKED_BYTES = 256 << 20
@@ -48,8 +50,6 @@ def glance(path: Path) -> Glance:
         if packed in ENCRYPTED:
             return Glance(packed, None)
         file.seek(0)
-        from backstay.snapshot.opened import compression
-
         try:
             return Glance(packed, *_inside(packed, file, path))
         except errors.NoSnapshot:
@@ -104,8 +104,6 @@ def _judged(head: bytes, name: str) -> tuple[bool | None, str]:
 
 
 def _inside(packed: str, file: BinaryIO, path: Path) -> tuple[bool | None, str]:
-    from backstay.snapshot.opened import compression, zip_tar
-
     name = path.name.rpartition(".")[0]
     if packed in ARCHIVES:
         begun = next(zip_tar.snapshot_pieces(packed, file, str(path)), b"")
@@ -120,8 +118,6 @@ def _inside(packed: str, file: BinaryIO, path: Path) -> tuple[bool | None, str]:
 
 def _in_tar(pieces: Iterator[bytes]) -> tuple[bool | None, str]:
     """Whether an archive contains a snapshot. It is unpacked while it is read."""
-    import tarfile
-
     stream = _Stream(pieces)
     with tarfile.open(fileobj=cast(BinaryIO, stream), mode="r|") as archive:
         for member in archive:

@@ -22,6 +22,9 @@ from backstay.runtime.memory import is_in_memory
 from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 from backstay.snapshot.opened.change_detection import settled, unchanged
 from backstay.snapshot.opened.downloads import shown
+lazy from backstay.durable import LocalDisk
+lazy from backstay.durable.nameless_file import NamelessFile
+lazy from backstay.durable.pacing import freed_in_steps
 
 TRAILER_SIZE = 32
 """Bytes of the SHA-256 that `snapshot save` appends."""
@@ -68,8 +71,6 @@ class MappedFile:
         this. Without the extension, a private copy is mapped, if the disk has room for it.
         """
         if native.absent is not None:
-            from backstay.durable.nameless_file import NamelessFile
-
             with contextlib.suppress(OSError), NamelessFile(scratch_place()) as copy:
                 copy.expect(self.size)
                 _copy(self._descriptor, copy.fileno(), self.size)
@@ -150,8 +151,6 @@ class MappedFile:
         if self._before.st_nlink:
             os.close(self._descriptor)
             return
-        from backstay.durable.pacing import freed_in_steps
-
         with freed_in_steps(Path(f"/dev/fd/{self._descriptor}")):
             os.close(self._descriptor)
 
@@ -204,8 +203,6 @@ def _open_for_reading(path: Path) -> int:
 
 def _copy(source: int, target: int, size: int) -> None:
     """Copy `size` bytes, without allocating space for zeros. If the source was truncated, the rest becomes zeros."""
-    from backstay.durable import LocalDisk
-
     os.ftruncate(target, size)
     for start in range(0, size, _COPY_BYTES):
         piece = os.pread(source, min(_COPY_BYTES, size - start), start)

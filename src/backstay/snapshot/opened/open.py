@@ -22,6 +22,7 @@ from backstay.snapshot.opened.folder import snapshot_of
 from backstay.snapshot.opened.mapped_files import MappedFile, source_error
 from backstay.snapshot.opened.store import OpenedStore
 from backstay.snapshot.opened.unpack import Unpacking, unpacked
+lazy from backstay.snapshot.opened.data_directory import is_data_directory, open_directory
 
 
 def open_store(
@@ -41,9 +42,6 @@ def open_store(
                 next_step=f"specify the data directory: {path.absolute().parents[2]}",
             )
         return open_file(path, refuse_in_use=refuse_in_use, unpacking=unpacking)
-    # Only a log needs these modules, and loading them takes time.
-    from backstay.snapshot.opened.data_directory import is_data_directory, open_directory
-
     if is_data_directory(path):
         if wal_directory is None and unpacking is not None:
             wal_directory = unpacking.log_of(path)

@@ -8,7 +8,6 @@ import functools
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay.errors import OtherDatabase
 from backstay.errors.findings import Finding, Severity, declare
@@ -21,10 +20,8 @@ from backstay.runtime.closeable import Closing
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, trailer_of
 from backstay.text.values import NO_COMPACTION, Revision, size_text
-
-if TYPE_CHECKING:
-    from backstay.formats.bbolt import Grown
-    from backstay.store.state import StoreState
+lazy from backstay.formats.bbolt import Grown
+lazy from backstay.store.state import StoreState
 
 _FROM_THE_START = Revision(0)
 _RELEASE_AFTER_BYTES = 64 << 20
@@ -191,8 +188,6 @@ class OpenedStore(Closing):
 
     def all_elements(self) -> Grown:
         """All elements of bucket `key`: those of the database, then those of the log."""
-        from backstay.formats.bbolt import Grown
-
         return Grown(self.database, self._records_bucket(), map(mvcc.encode_record, self.tail_records()))
 
     def _elements_from(self, start: int) -> Iterator[tuple[bytes, bytes]]:

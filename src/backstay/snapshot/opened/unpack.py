@@ -18,6 +18,9 @@ from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import AGE, ARCHIVES, GPG, HEAD_BYTES, packing
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import size_text
+lazy from backstay.crypto.age_gpg_decryption import open_age, open_gpg
+lazy from backstay.durable.nameless_file import NamelessFile
+lazy from backstay.snapshot.opened import compression, zip_tar
 
 LARGEST_BYTES = 16 << 30
 """The largest unpacked size of one file, all layers together."""
@@ -67,8 +70,6 @@ def unpacked(source: BinaryIO, path: Path, unpacking: Unpacking) -> Iterator[Bin
             kind = packing(_peek(current), name)
             if not kind:
                 break
-            from backstay.durable.nameless_file import NamelessFile  # most files are not packed
-
             scratch = unpacking.directory
             with translated(scratch):
                 target = NamelessFile(scratch)
@@ -98,17 +99,11 @@ def _peek(file: IO[bytes]) -> bytes:
 def _unwrap(kind: str, source: BinaryIO, target: _Bounded, unpacking: Unpacking, path: Path) -> None:
     sink = cast(BinaryIO, target)
     if kind == AGE:
-        from backstay.crypto.age_gpg_decryption import open_age
-
         open_age(source, sink, unpacking.identities(), shown(path))
         return
     if kind == GPG:
-        from backstay.crypto.age_gpg_decryption import open_gpg
-
         open_gpg(source, sink, unpacking.environment, shown(path))
         return
-    from backstay.snapshot.opened import compression, zip_tar
-
     pieces = zip_tar.snapshot_pieces if kind in ARCHIVES else compression.pieces
     try:
         for piece in pieces(kind, source, shown(path)):

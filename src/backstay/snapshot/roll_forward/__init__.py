@@ -14,16 +14,8 @@ roll         combines all of this, and writes the file
 source       opens a snapshot and a log for `snapshot restore`
 """
 
-from typing import TYPE_CHECKING
-
-from backstay.runtime.lazy_imports import lazy_names
 from backstay.snapshot.roll_forward.report import RollForward
-
-if TYPE_CHECKING:
-    from backstay.snapshot.roll_forward.member_log import MemberLog, open_log
-    from backstay.snapshot.roll_forward.roll import open_rolled, plan
+lazy from backstay.snapshot.roll_forward.member_log import MemberLog, open_log
+lazy from backstay.snapshot.roll_forward.roll import open_rolled, plan
 
 __all__ = ["MemberLog", "RollForward", "open_log", "open_rolled", "plan"]
-
-_HOMES = {"MemberLog": "member_log", "open_log": "member_log", "open_rolled": "roll", "plan": "roll"}
-__getattr__ = lazy_names(__name__, _HOMES)

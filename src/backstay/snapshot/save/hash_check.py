@@ -14,7 +14,6 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import Enum
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors import BackstayError
@@ -23,10 +22,8 @@ from backstay.formats.hashkv import HashRule
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.text.values import MemberId, Revision, hex_id
-
-if TYPE_CHECKING:
-    from backstay.etcd.client import Client
-    from backstay.etcd.messages.results import HashKV
+lazy from backstay.etcd.client import Client
+lazy from backstay.etcd.messages.results import HashKV
 
 WAIT_SECONDS = 3.0
 """How long to wait for a member that lags behind."""

@@ -15,6 +15,9 @@ from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.snapshot.hash_history import HashHistoryFile, read_differences
 from backstay.snapshot.save.hash_check import Comparison, Verdict
 from backstay.text.values import MemberId, hex_id
+lazy from backstay.etcd.client import Client
+lazy from backstay.etcd.member_addresses import locate_members
+lazy from backstay.runtime.clock import SystemClock
 
 _log = logging.getLogger(__name__)
 
@@ -80,10 +83,6 @@ def with_majority_first(options: ConnectionOptions, state: Path | None) -> Conne
     """
     if state is None or not read_differences(state):
         return options
-    from backstay.etcd.client import Client
-    from backstay.etcd.member_addresses import locate_members
-    from backstay.runtime.clock import SystemClock
-
     try:
         with Client(options) as client:
             answer = client.cluster.members(linearizable=False)

@@ -8,7 +8,6 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager, suppre
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.durable import Disk, DurableFile, Held, LocalDisk, durable_file, target_error, translated
@@ -38,10 +37,8 @@ from backstay.snapshot.status import Status, status_of
 from backstay.snapshot.verify import Check, Level
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import NO_COMPACTION, ClusterId, MemberId, Revision
-
-if TYPE_CHECKING:
-    from backstay.etcd.services.snapshot_stream import SnapshotChunk
-    from backstay.repository.points.source import Classification
+lazy from backstay.etcd.services.snapshot_stream import SnapshotChunk
+lazy from backstay.repository.points.source import Classification
 
 MODE = 0o600
 """Only the owner may read a snapshot, because it contains every Secret of the cluster."""

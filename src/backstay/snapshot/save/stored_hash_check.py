@@ -6,7 +6,8 @@ nobody compacts, or it was restarted before this host had ever compared it.
 
 import logging
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+lazy from collections.abc import Mapping
 
 from backstay.etcd.stored_hashes import (
     Agreement,
@@ -18,12 +19,8 @@ from backstay.snapshot.hash_history import HashHistory, HashHistoryFile
 from backstay.snapshot.save.hash_check import Comparison, HashSource, Verdict
 from backstay.snapshot.save.majority import agreeing_with_snapshot, largest_other_group
 from backstay.text.values import MemberId
-
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from backstay.etcd.client import Client
-    from backstay.etcd.messages.results import HashKV
+lazy from backstay.etcd.client import Client
+lazy from backstay.etcd.messages.results import HashKV
 
 _log = logging.getLogger(__name__)
 

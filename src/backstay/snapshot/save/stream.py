@@ -8,16 +8,13 @@ import hashlib
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.durable import DurableFile
 from backstay.errors import BackstayError
 from backstay.telemetry import Progress
 from backstay.text.values import size_text
-
-if TYPE_CHECKING:
-    from backstay.etcd.services.snapshot_stream import SnapshotChunk
+lazy from backstay.etcd.services.snapshot_stream import SnapshotChunk
 
 TRAILER_BYTES = 32
 BATCH_BYTES = 1 << 20

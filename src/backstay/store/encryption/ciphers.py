@@ -10,6 +10,9 @@ and a counter of 4 bytes: it never repeats in a process, and two processes have 
 import os
 from typing import Protocol
 
+lazy from cryptography.exceptions import InvalidTag
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
 from backstay.formats import protowire
 from backstay.runtime import native
 
@@ -47,9 +50,6 @@ class PythonCipher:
     """The `ValueCipher` in Python, for hosts without the extension."""
 
     def __init__(self, label: bytes, secret: bytes, info: bytes = b"", tail: bytes = b"") -> None:
-        from cryptography.exceptions import InvalidTag  # slow to import, and few stores are encrypted
-        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-
         self.label = label
         self._cipher = AESGCM(secret)
         self._invalid = InvalidTag

@@ -6,15 +6,13 @@ Its words come from the shell's variable and not from click, which does not pars
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 from click.shell_completion import split_arg_string
 
 from backstay.cli.grammar import TypedOption, arguments_of, options_by_name, read_words
-
-if TYPE_CHECKING:
-    from backstay.config.model import Configuration
+lazy from backstay.config import find, load
+lazy from backstay.config.model import Configuration
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,8 +31,6 @@ class Line:
 
     def configuration(self) -> Configuration:
         """The configuration that the command would read. Raises the errors of reading it."""
-        from backstay.config import find, load
-
         return load(find(self.option("--config"), self.environment, Path()))
 
 

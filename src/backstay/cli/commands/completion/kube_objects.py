@@ -3,12 +3,15 @@
 import itertools
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from backstay.cli.commands.completion.command_line import Line
-
-if TYPE_CHECKING:
-    from backstay.kube.objects import Objects
+lazy from backstay.errors import BackstayError
+lazy from backstay.kube.objects import Choice, Objects, Settings, open_objects
+lazy from backstay.kube.resources import BUILT_IN
+lazy from backstay.resolve.connection_options import resolve
+lazy from backstay.resolve.repositories import Access
+lazy from backstay.resolve.sources import Sources
+lazy from backstay.telemetry import SilentReporter
 
 _MOST = 500
 """The largest number of names to offer."""
@@ -26,8 +29,6 @@ _CONNECTION = (
 
 def namespaces(line: Line) -> list[str]:
     """The namespaces in the source."""
-    from backstay.kube.objects import Choice
-
     with _opened(line) as objects:
         return [head.identity.name for head in objects.heads(Choice(objects.find("namespaces")))]
 
@@ -46,9 +47,6 @@ def kinds_and_names(line: Line) -> list[str]:
 
 def kinds(line: Line) -> list[str]:
     """The kinds that the source has, or the built-in kinds if the source cannot be opened."""
-    from backstay.errors import BackstayError
-    from backstay.kube.resources import BUILT_IN
-
     resources = BUILT_IN
     try:
         with _opened(line) as objects:
@@ -59,8 +57,6 @@ def kinds(line: Line) -> list[str]:
 
 
 def _names(line: Line, kind: str) -> list[str]:
-    from backstay.kube.objects import Choice
-
     everywhere = line.option("-A", "--all-namespaces") == "true"
     with _opened(line) as objects:
         resource = objects.find(kind)
@@ -72,12 +68,6 @@ def _names(line: Line, kind: str) -> list[str]:
 @contextmanager
 def _opened(line: Line) -> Iterator[Objects]:
     """The objects of the source in `line`. Raises an error if the source cannot be opened."""
-    from backstay.kube.objects import Settings, open_objects
-    from backstay.resolve.connection_options import resolve
-    from backstay.resolve.repositories import Access
-    from backstay.resolve.sources import Sources
-    from backstay.telemetry import SilentReporter
-
     flags = {name: line.options.get(f"--{name.replace('_', '-')}") for name in _CONNECTION}
     connection = resolve({name: (value,) for name, value in flags.items() if value}, line.environment)
     identity = line.option("-i", "--identity")

@@ -13,6 +13,19 @@ from click.shell_completion import CompletionItem
 from backstay.cli import invocation
 from backstay.cli.commands.completion.command_line import Line, read_line
 from backstay.runtime import file_status
+lazy from backstay import errors
+lazy from backstay.blobs.location import parse_location
+lazy from backstay.cli.commands.completion import kube_objects
+lazy from backstay.cli.commands.explain.finding_modules import load_findings
+lazy from backstay.cli.options.backup_arguments import RepositoryArgument, SourceArgument
+lazy from backstay.errors import BackstayError, findings
+lazy from backstay.policy.tiers import BUILT_IN
+lazy from backstay.repository.lineage.catalogue import read_catalogue
+lazy from backstay.resolve.repositories import Access, opened_repository
+lazy from backstay.resolve.repository_names import look_up
+lazy from backstay.runtime.workers import ThreadedWorkers
+lazy from backstay.sources.open import LIVE
+lazy from backstay.telemetry import SilentReporter
 
 _SECONDS = 2.0
 _WORDS = ("latest", "yesterday", "today")
@@ -31,9 +44,6 @@ def offer_names(command: click.Command) -> None:
 
 def _offer_for(parameter: click.Parameter) -> tuple[Offer | None, bool]:
     """The function that finds the names for a parameter, and whether the value can also be a path."""
-    from backstay.cli.commands.completion import kube_objects
-    from backstay.cli.options.backup_arguments import RepositoryArgument, SourceArgument
-
     shown = parameter.metavar or parameter.name or ""
     if "--cluster" in parameter.opts or "CLUSTER" in shown:
         return _clusters, False
@@ -76,8 +86,6 @@ def _completing(
 
 
 def _found(command: click.Command, offer: Offer, ctx: click.Context, incomplete: str) -> list[str]:
-    from backstay.runtime.workers import ThreadedWorkers
-
     known = ctx.find_object(invocation.Invocation)
     line = read_line(command, ctx, {} if known is None else known.environment, incomplete)
     names = ThreadedWorkers().work({"names": lambda: list(offer(line))}, _SECONDS)["names"]
@@ -100,16 +108,10 @@ def _clusters(line: Line) -> list[str]:
 
 
 def _tiers(_line: Line) -> list[str]:
-    from backstay.policy.tiers import BUILT_IN
-
     return list(BUILT_IN)
 
 
 def _codes(_line: Line) -> list[str]:
-    from backstay import errors
-    from backstay.cli.commands.explain.finding_modules import load_findings
-    from backstay.errors import findings
-
     load_findings()
     return [*errors.catalogue(), *findings.catalogue()]
 
@@ -119,9 +121,6 @@ def _repositories(line: Line) -> list[str]:
 
 
 def _sources(line: Line) -> list[str]:
-    from backstay.errors import BackstayError
-    from backstay.sources.open import LIVE
-
     try:
         return [LIVE, *_repositories(line)]
     except BackstayError:
@@ -130,18 +129,10 @@ def _sources(line: Line) -> list[str]:
 
 def _compared(line: Line) -> list[str]:
     """The sources and kinds for the arguments of `kube diff A [B] [TYPE]...`."""
-    from backstay.cli.commands.completion import kube_objects
-
     return [*(_sources(line) if len(line.arguments) < 2 else ()), *(kube_objects.kinds(line) if line.arguments else ())]
 
 
 def _backups(line: Line) -> list[str]:
-    from backstay.blobs.location import parse_location
-    from backstay.repository.lineage.catalogue import read_catalogue
-    from backstay.resolve.repositories import Access, opened_repository
-    from backstay.resolve.repository_names import look_up
-    from backstay.telemetry import SilentReporter
-
     known = _repositories(line)
     source = next(word for word in line.words if word in known or file_status.is_file(Path(word) / "backstay.json"))
     named = look_up(source, "", line.environment, Path())

@@ -25,6 +25,11 @@ from backstay.policy.effect import burst_warning
 from backstay.runtime import file_status
 from backstay.text.file_references import POD_SECRETS
 from backstay.text.plural import counted
+lazy from backstay.cli.commands.explain.finding_modules import load_findings
+lazy from backstay.daemon.alerts import chosen_receivers, send_test
+lazy from backstay.doctor.accepted_warnings import acceptable, why_not_acceptable
+lazy from backstay.resolve.configured_keys import check_identities
+lazy from backstay.resolve.repositories import Access
 
 
 @own_command(
@@ -111,9 +116,6 @@ def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterato
     entries = [entry for entry in configuration.repositories.values() if entry.identity is not None]
     if not entries:
         return
-    from backstay.resolve.configured_keys import check_identities
-    from backstay.resolve.repositories import Access
-
     with call.reporting.waiting("checking the keys"):
         results = check_identities(entries, Access.from_arguments((), call.environment))
     if absent := [entry.name for entry in entries if entry.name not in results]:
@@ -138,9 +140,6 @@ def _wrong_codes(path: Path, configuration: Configuration) -> Iterator[Mistake]:
     codes = [(cluster.name, code) for cluster in configuration.clusters.values() for code in cluster.accept_warnings]
     if not codes:
         return
-    from backstay.cli.commands.explain.finding_modules import load_findings
-    from backstay.doctor.accepted_warnings import acceptable, why_not_acceptable
-
     load_findings()
     lines = lines_of_keys(text_with_newlines(path.read_bytes()))
     for cluster, code in codes:
@@ -158,9 +157,6 @@ def _wrong_codes(path: Path, configuration: Configuration) -> Iterator[Mistake]:
 
 def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:
     """Send a test message, also with the variables that were saved for the units. Raises `USAGE` without a receiver."""
-    from backstay.daemon.alerts import chosen_receivers, send_test
-    from backstay.resolve.repositories import Access
-
     access = Access.from_arguments((), call.environment).of(configuration)
     access = access.for_recovery(access.root)
     receivers = chosen_receivers(configuration, access.environment)

@@ -6,8 +6,10 @@ import os
 import signal
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
 from urllib.parse import quote
+lazy import getpass
+lazy import socket
+lazy import webbrowser
 
 import click
 
@@ -20,10 +22,14 @@ from backstay.lab.isolation.console_socket import claim_socket
 from backstay.resolve.identities import held_identities
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.text.values import Revision
-
-if TYPE_CHECKING:
-    from backstay.console.server import Console
-    from backstay.console.site import Site
+lazy from backstay.cli.commands.console.options import given_options, secret_variables
+lazy from backstay.cli.commands.console.site import made_site
+lazy from backstay.console.server import Console
+lazy from backstay.console.site import Site
+lazy from backstay.console.templates import compile_templates
+lazy from backstay.kube.objects import Settings
+lazy from backstay.kube.release import Release
+lazy from backstay.resolve.folders import chosen_snapshot, needs_choice
 
 _PORT = 23790
 
@@ -55,13 +61,6 @@ def command(
     clusters of backstay.toml. --config also takes a directory of configurations. The pages cannot change anything, and only this
     host can open them. To open them on your own computer, run the printed ssh command there. Ctrl-C stops the console.
     """
-    from backstay.cli.commands.console.options import given_options, secret_variables
-    from backstay.cli.commands.console.site import made_site
-    from backstay.console.templates import compile_templates
-    from backstay.kube.objects import Settings
-    from backstay.kube.release import Release
-    from backstay.resolve.folders import chosen_snapshot, needs_choice
-
     release = Release.parse(kube.kubernetes_version) if kube.kubernetes_version else None
     settings = Settings(Revision(0), kube.decryption(), release, kube.prefixes)
     access = kube.sources.access
@@ -95,8 +94,6 @@ def command(
 async def _serve(
     site: Site, call: Call, environment: Mapping[str, str], port: int | None, *, page: str, opens: bool
 ) -> None:
-    from backstay.console.server import Console
-
     found = 0
 
     def address(token: str) -> str:
@@ -120,8 +117,6 @@ async def _serve(
         )
         has_display = bool(call.environment.get("DISPLAY") or call.environment.get("WAYLAND_DISPLAY"))
         if opens and has_display and not is_remote:
-            import webbrowser
-
             console.browser_users = {os.geteuid(), int(call.environment.get("SUDO_UID") or os.geteuid())}
             await asyncio.to_thread(webbrowser.open, f"http://127.0.0.1:{found}/{page}")
         console.prepare()
@@ -158,9 +153,6 @@ def _instructions_text(ways: list[tuple[str, str]]) -> str:
 
 def _tunnel(call: Call, port: int) -> Command:
     """The command that opens the console's port on another computer. Nobody can log in to a Pod with ssh."""
-    import getpass
-    import socket
-
     if call.environment.get("KUBERNETES_SERVICE_HOST"):
         return suggest(READ_ONLY, "kubectl port-forward -n NAMESPACE {} {}", socket.gethostname(), port)
     connection = call.environment.get("SSH_CONNECTION", "").split()  # its last word is the port of this host's sshd

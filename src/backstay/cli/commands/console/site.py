@@ -20,6 +20,11 @@ from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import NO_CACHE, Sources, find_repository
 from backstay.runtime.clock import SystemClock
+lazy from backstay.cli.output.repository_status import repository_statuses
+lazy from backstay.config.model import Form
+lazy from backstay.config.parser import load
+lazy from backstay.resolve.status.configured import configured_statuses
+lazy from backstay.resolve.status.repository import unconfigured_copy
 
 
 def made_site(
@@ -64,9 +69,6 @@ def write_status(
 
 def _configured(access: Access, cluster: str, options: Options) -> Sequence[Dataset]:
     """The clusters of backstay.toml, or of all configurations in a directory. Each begins with its first repository."""
-    from backstay.config.model import Form
-    from backstay.config.parser import load
-
     files = chosen_files(access.config)
     found: dict[str, Dataset] = {}
     for file in files:
@@ -101,13 +103,8 @@ def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
 
     def status(dataset: Dataset) -> ClusterStatus | None:
         if not source:
-            from backstay.resolve.status.configured import configured_statuses
-
             own = replace(access, config=dataset.config)
             return next(iter(configured_statuses(chosen_files(own.config), dataset.cluster, 1.0, own, reporting)), None)
-        from backstay.cli.output.repository_status import repository_statuses
-        from backstay.resolve.status.repository import unconfigured_copy
-
         found = find_repository(source, access)
         if found is None:
             return None

@@ -4,7 +4,7 @@ The names are those of etcdctl. As with `cli/command_table.py`, a module is impo
 completion do not load gRPC.
 """
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -15,15 +15,10 @@ from backstay.cli.grammar import SwitchOption
 from backstay.cli.options.shared import OUTPUT, collecting, shared_parameters
 from backstay.cli.output.etcdctl import golang
 
-if TYPE_CHECKING:
-    IntegerType = click.ParamType[int]
-else:  # In older supported releases of click, `ParamType` has no type parameter.
-    IntegerType = click.ParamType
-
 FORMATS = "simple|json|table|fields|protobuf|yaml"
 
 
-class Integer(IntegerType):
+class Integer(click.ParamType[int]):
     """A 64-bit number in the spelling of Go's flags."""
 
     name = "int"

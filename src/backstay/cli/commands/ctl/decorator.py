@@ -46,6 +46,8 @@ from backstay.etcd.messages.watch import WatchCompacted
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import TRUE_WORDS, ConnectionSettings
+lazy from backstay.defragment.room import require_room_for_copy
+lazy from backstay.resolve.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
 
 BAD_CONNECTION, INVALID_INPUT, BAD_FEATURE, INTERRUPTED, BAD_ARGUMENTS = 2, 3, 4, 5, 128
 """etcdctl's exit statuses other than 0 and 1."""
@@ -122,8 +124,6 @@ class Ctl:
 
     def save_history(self, client: Client, revision: int, *, allow_unsaved: bool) -> None:
         """Save the changes that the archive lacks, because a compaction at `revision` follows. Raises `COMPACTION_REFUSED`."""
-        from backstay.resolve.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
-
         if not self.dry_run:
             override = ALLOWED_BY_OPTION if allow_unsaved else ""
             environment = invocation.current().environment
@@ -131,8 +131,6 @@ class Ctl:
 
     def defragment(self, member: Client) -> None:
         """Defragment the member of one of `endpoint_clients`. Unlike etcdctl, this raises `TARGET_FULL` for a lack of room."""
-        from backstay.defragment.room import require_room_for_copy
-
         member.log_in()
         require_room_for_copy(member, host_root(invocation.current().environment))
         member.exchange(DEFRAGMENT, rpc.DefragmentRequest())

@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping
 
+lazy import yaml
+
 from backstay.backups.deploy.deployment import Deployment
 from backstay.backups.deploy.pod import FILES, KubernetesObject, PodOptions
 from backstay.errors.suggest import OWN, ROUTINE, Command, fragment, suggest
@@ -16,7 +18,6 @@ def manifest_name(manifest: KubernetesObject, deployment: Deployment) -> str:
 
 def manifest_text(manifest: KubernetesObject) -> str:
     """An object as YAML for people, with texts of several lines as blocks."""
-    import yaml
 
     class Dumper(yaml.SafeDumper):
         """A separate class, so that other YAML output does not change."""

@@ -4,6 +4,7 @@ import json
 from importlib.resources import files
 
 import click
+lazy import yaml
 
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
@@ -21,8 +22,6 @@ def rules(call: Call) -> None:
     """
     text = _read("prometheus-rules.yaml")
     if call.output is Format.JSON:
-        import yaml
-
         call.show(yaml.safe_load(text), str)
     else:
         click.echo(text, nl=False)

@@ -24,6 +24,9 @@ from backstay.resolve.deployments import deployment_of, host_path, key_services_
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime import machine
 from backstay.runtime.child_processes import program_of
+lazy from backstay.cli.commands.deploy.systemd_hosts import start_hosts
+lazy from backstay.cli.commands.deploy.systemd_remove import remove_units
+lazy from backstay.cli.commands.deploy.systemd_start import start_units
 
 
 @own_command(
@@ -124,8 +127,6 @@ def systemd(
             next_step=advice("run `sudo backstay deploy systemd --remove` on each host"),
         )
     if host_names is not None:
-        from backstay.cli.commands.deploy.systemd_hosts import start_hosts
-
         file = chosen_file(config)
         return start_hosts(call, host_names, file, cluster, metrics_dir=metrics_dir, kit_files=kit_files, start=start)
     if kit_files:
@@ -151,8 +152,6 @@ def systemd(
         default_state=machine.system_state(),
     )
     if remove:
-        from backstay.cli.commands.deploy.systemd_remove import remove_units
-
         remove_units(call, deployment, directory, chosen_file(config).absolute())
         return ExitStatus.OK
     if not installed_config:
@@ -162,8 +161,6 @@ def systemd(
     key = host_path(wanted.identity, "--identity") if wanted.identity else None
     units = systemd_units(deployment, words, configuration=config_path, identity=key)
     if start and not call.dry_run:
-        from backstay.cli.commands.deploy.systemd_start import start_units
-
         services = key_services_of(chosen_file(config), cluster, call.environment)
         deployment = replace(deployment, credentials=(*deployment.credentials, *services))
         return start_units(call, deployment, units, directory, words, chosen_file(config), Path(config_path))

@@ -6,7 +6,7 @@ The command reports unencrypted values. With --encryption-config, it also report
 
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy import secrets
 
 import click
 
@@ -17,9 +17,14 @@ from backstay.cli.options.backup_arguments import source_argument
 from backstay.errors import ExitStatus
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.runtime import file_status
-
-if TYPE_CHECKING:
-    from backstay.kube.objects import Objects
+lazy from backstay.cli.output.findings import exit_status, findings_plain, findings_table
+lazy from backstay.durable import LocalDisk, write_durable
+lazy from backstay.durable.git_trees import require_outside_git
+lazy from backstay.kube.audit import Terms, encryption_remedy
+lazy from backstay.kube.audit.source import audited, refuse_lost_keys
+lazy from backstay.kube.encryption import read_configuration
+lazy from backstay.kube.objects import Objects
+lazy from backstay.kube.release import Release
 
 
 @own_command(
@@ -70,11 +75,6 @@ def command(
     warnings. --remedy does not change the cluster: it only writes a new EncryptionConfiguration. If the API server already has such
     a file, give it with --encryption-config, so that the new file keeps the old keys.
     """
-    from backstay.cli.output.findings import exit_status, findings_plain, findings_table
-    from backstay.kube.audit import Terms
-    from backstay.kube.audit.source import audited
-    from backstay.kube.release import Release
-
     now = call.now()
     with kube.open(source, call.reporting) as objects:
         if remedy is not None:
@@ -107,14 +107,6 @@ def _remedy(
     now: datetime,
     kube: KubeSettings,
 ) -> int | None:
-    import secrets
-
-    from backstay.durable import LocalDisk, write_durable
-    from backstay.durable.git_trees import require_outside_git
-    from backstay.kube.audit import encryption_remedy
-    from backstay.kube.audit.source import refuse_lost_keys
-    from backstay.kube.encryption import read_configuration
-
     kube.decryption()  # refuses an invalid configuration before using it
     present = kube.configuration()
     made = encryption_remedy(resources, provider, now, secrets.token_bytes, present=present)

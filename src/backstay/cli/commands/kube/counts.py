@@ -1,7 +1,7 @@
 """`backstay kube counts`: the number of objects by kind and by category."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
@@ -10,10 +10,13 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.kube.resource_arguments import warn_if_absent
 from backstay.resolve.kube_settings import KubeSettings
-
-if TYPE_CHECKING:
-    from backstay.kube.categories import Category
-    from backstay.kube.objects import Objects
+lazy from backstay.cli.output.tables import columns
+lazy from backstay.kube.categories import Category, category_of
+lazy from backstay.kube.key_counts import directories
+lazy from backstay.kube.objects import Objects
+lazy from backstay.kube.values import Identity
+lazy from backstay.sources import Selection
+lazy from backstay.text.values import size_text
 
 
 class Count(NamedTuple):
@@ -43,10 +46,6 @@ def counts(call: Call, *, source: str, namespace: str | None, kube: KubeSettings
     The categories are workloads, services, configuration, storage, RBAC, cluster, events and custom. `other` counts keys
     without a Kubernetes object, such as the internal keys of API servers.
     """
-    from backstay.cli.output.tables import columns
-    from backstay.kube.categories import Category
-    from backstay.text.values import size_text
-
     with kube.open(source, call.reporting) as objects:
         with call.reporting.waiting("counting"):
             counts = count(objects, namespace)
@@ -80,11 +79,6 @@ def counts(call: Call, *, source: str, namespace: str | None, kube: KubeSettings
 
 def count(objects: Objects, namespace: str | None) -> list[Count]:
     """The counts of all resources, sorted by the name of the resource."""
-    from backstay.kube.categories import category_of
-    from backstay.kube.key_counts import directories
-    from backstay.kube.values import Identity
-    from backstay.sources import Selection
-
     custom = {resource.group_resource for resource in objects.resources.custom}
     found: dict[tuple[Category, str], list[Any]] = {}
     for directory in directories(objects.source.keys(Selection(), objects.settings.at)):

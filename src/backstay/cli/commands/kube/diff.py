@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from enum import Enum
-from typing import TYPE_CHECKING
 
 import click
 
@@ -25,11 +24,15 @@ from backstay.resolve.default_repository import configured_repositories
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.sources.open import LIVE
 from backstay.text.values import Revision
-
-if TYPE_CHECKING:
-    from backstay.cli.output.json_yaml import Plain
-    from backstay.kube.compare import Change, ObjectChange
-    from backstay.kube.objects import Objects
+lazy from backstay.cli.options.shared import Format
+lazy from backstay.cli.output import object_changes as render
+lazy from backstay.cli.output.json_yaml import Plain
+lazy from backstay.cli.output.result import show_each
+lazy from backstay.kube.compare import Change, ObjectChange
+lazy from backstay.kube.compare.changes import changes
+lazy from backstay.kube.compare.noise import STANDARD
+lazy from backstay.kube.objects import Objects
+lazy from backstay.resolve.recent_history import sources_of_cluster
 
 
 class DiffFormat(Enum):
@@ -114,10 +117,6 @@ def diff(
 
     To see what an accident has deleted or changed, use `backstay kube lost`.
     """
-    from backstay.kube.compare.changes import changes
-    from backstay.kube.compare.noise import STANDARD
-    from backstay.resolve.recent_history import sources_of_cluster
-
     is_one = first is not None or last is not None
     if _lacks_source(words, kube):
         at = at_a or kube.sources.at or ("" if is_one else "latest")
@@ -170,10 +169,6 @@ def _both(
 
 
 def _print(found: Iterator[ObjectChange], output: DiffFormat, managed_fields: bool) -> Counter[Change]:
-    from backstay.cli.options.shared import Format
-    from backstay.cli.output import object_changes as render
-    from backstay.cli.output.result import show_each
-
     counts: Counter[Change] = Counter()
     colours = wants_colours()
     if output in (DiffFormat.JSON, DiffFormat.YAML):

@@ -21,6 +21,10 @@ from backstay.cli.output.terminal import escape
 from backstay.kube.resource_arguments import warn_if_absent
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.telemetry.progress import Progress, SilentProgress
+lazy from backstay.kube.objects import Choice
+lazy from backstay.kube.redaction import redact
+lazy from backstay.kube.values import KubernetesObject
+lazy from backstay.sources import key_text
 
 _PROGRESS_BYTES = 1 << 20
 _LINES_AT_ONCE = 50
@@ -48,10 +52,6 @@ def command(
     The field `json` of each line has the object as the API server returns it. It is null if the value is not an object, or cannot
     be decrypted; the field `problem` has the reason. Values of Secrets are hidden unless you add --show-secrets.
     """
-    from backstay.kube.objects import Choice
-    from backstay.kube.redaction import redact
-    from backstay.kube.values import KubernetesObject
-
     encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
     count = problems = read_bytes = 0
     lines: list[str] = []
@@ -87,8 +87,6 @@ def command(
 
 
 def _line(value: Any) -> dict[str, Any]:
-    from backstay.sources import key_text
-
     line: dict[str, Any] = {
         "key": key_text(value.key),
         "modRevision": value.mod_revision,

@@ -2,12 +2,10 @@
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
-if TYPE_CHECKING:
-    from backstay.kube.patches.patch_file import Patch
+lazy from backstay.kube.patches.patch_file import Patch, read_patches
 
 exclude_option = click.option(
     "--exclude",
@@ -27,6 +25,4 @@ patch_option = click.option(
 
 def patches_of(files: Sequence[Path]) -> tuple[Patch, ...]:
     """The patches of all files. Raises `PATCH_INVALID`."""
-    from backstay.kube.patches.patch_file import read_patches
-
     return tuple(patch for file in files for patch in read_patches(file))

@@ -9,7 +9,8 @@ import os
 from collections import deque
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy from hashlib import sha256
+lazy from urllib.parse import quote
 
 import click
 
@@ -30,10 +31,17 @@ from backstay.errors.suggest import ROUTINE, suggest
 from backstay.kube.resource_arguments import chosen, excluded_by, refuse_excluded, warn_if_absent
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.text.plural import counted
-
-if TYPE_CHECKING:
-    from backstay.kube.export.export import Export, Ready
-    from backstay.kube.objects import Objects
+lazy from backstay.cli.commands.kube.field_changes import field_lines, without_secrets
+lazy from backstay.cli.output.tables import printable
+lazy from backstay.durable import LocalDisk, durable_directory, write_durable
+lazy from backstay.kube.compare import compare_objects
+lazy from backstay.kube.export import Left, sort_key
+lazy from backstay.kube.export.client_side_apply import holds_null, is_too_large
+lazy from backstay.kube.export.export import Export, Ready
+lazy from backstay.kube.export.warnings import Remark
+lazy from backstay.kube.objects import Objects
+lazy from backstay.kube.printers.yaml_text import yaml_of
+lazy from backstay.kube.resources import is_of_kubernetes
 
 _STREAM = "-"
 _NAMED = 10
@@ -108,8 +116,6 @@ def command(
 
     To bring deleted objects back into the same cluster, use `backstay kube restore`.
     """
-    from backstay.kube.export.export import Export
-
     patches = patches_of(patch_files)
     with kube.with_other(source, missing_in, call.reporting) as (objects, target):
         wanted = chosen(words, objects, namespace)
@@ -161,10 +167,6 @@ def command(
 
 def _say_left_out(export: Export, reporting: Reporting, *, names_all: bool) -> None:
     """Without `names_all`, the objects that Kubernetes creates again are only counted."""
-    from backstay.cli.output.tables import printable
-    from backstay.kube.export import Left
-    from backstay.kube.export.warnings import Remark
-
     for why, number in export.left.most_common():
         names = export.names[why] if names_all or not why.comes_back or why in (Left.OVER, Left.DATA) else []
         more = f" and {number - len(names)} more" if number > len(names) else ""
@@ -185,8 +187,6 @@ def _say_left_out(export: Export, reporting: Reporting, *, names_all: bool) -> N
 
 
 def _warn_of_lacks(export: Export, reporting: Reporting, *, has_target: bool) -> None:
-    from backstay.cli.output.tables import printable
-
     for warning in export.patcher.warnings():
         reporting.warn(printable(warning))
     what = "exported objects need these, which are not exported, so the target cluster must have them"
@@ -208,10 +208,6 @@ def _warn_of_lacks(export: Export, reporting: Reporting, *, has_target: bool) ->
 
 
 def _plan(export: Iterator[Ready]) -> None:
-    from backstay.cli.commands.kube.field_changes import field_lines, without_secrets
-    from backstay.cli.output.tables import printable
-    from backstay.kube.compare import compare_objects
-
     for ready in export:
         click.echo(printable(f"{ready.stage.number} {ready.identity}"))
         fields = compare_objects(ready.unpatched, ready.json) if ready.unpatched is not None else ()
@@ -232,9 +228,6 @@ class _Advice:
 
     def watched(self, export: Export) -> Iterator[Ready]:
         """Pass on the objects of `export`, and collect hints."""
-        from backstay.kube.export.client_side_apply import holds_null, is_too_large
-        from backstay.kube.resources import is_of_kubernetes
-
         for ready in export:
             self.count += 1
             if ready.identity.resource == "customresourcedefinitions":
@@ -248,8 +241,6 @@ class _Advice:
 
     def warn_of_plain_apply(self, reporting: Reporting) -> None:
         """Warn about objects that a plain apply refuses or changes."""
-        from backstay.cli.output.tables import printable
-
         for names, what in (
             (self._large, "a plain `kubectl apply` fails, because it adds an annotation that would be too large"),
             (self._with_nulls, "a plain `kubectl apply` would drop their null fields"),
@@ -264,16 +255,11 @@ class _Advice:
 
 
 def _stream(export: Iterator[Ready]) -> None:
-    from backstay.kube.printers.yaml_text import yaml_of
-
     for ready in export:
         click.echo(terminal_text(f"---\n{yaml_of(ready.json)}"), nl=False)
 
 
 def _write(export: Iterator[Ready], directory: Path, read: Sequence[Objects]) -> int:
-    from backstay.durable import LocalDisk, durable_directory, write_durable
-    from backstay.kube.printers.yaml_text import yaml_of
-
     disk, count = LocalDisk(), 0
     with durable_directory(disk, directory) as temporary:
         for ready in export:
@@ -289,8 +275,6 @@ def _write(export: Iterator[Ready], directory: Path, read: Sequence[Objects]) ->
 
 
 def _path(ready: Ready) -> Iterator[str]:
-    from backstay.kube.export import sort_key
-
     identity = ready.identity
     yield f"{ready.stage.number}-{ready.stage.name}"
     yield f"{sort_key(identity)[1]:02}-{_file_name(identity.group_resource)}"
@@ -301,9 +285,6 @@ def _path(ready: Ready) -> Iterator[str]:
 
 def _file_name(text: str) -> str:
     """A name in Kubernetes as a safe and short file name."""
-    from hashlib import sha256
-    from urllib.parse import quote
-
     name = quote(text, safe=":~+=@,").replace("..", "%2E%2E") or "%"
     if len(name) > _LONGEST:
         name = (

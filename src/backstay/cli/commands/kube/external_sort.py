@@ -9,11 +9,12 @@ import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy import os
 
-if TYPE_CHECKING:
-    from backstay.kube.printers.tables import Row
-    from backstay.kube.values import JsonObject
+lazy from backstay.kube.printers.tables import UNREADABLE, Row
+lazy from backstay.kube.printers.tabwriter import Widths
+lazy from backstay.kube.values import JsonObject
+lazy from backstay.repository.external_sort import Packing, Sorter
 
 type SortKey = tuple[int, float, str]
 """The sort key of an object."""
@@ -39,8 +40,6 @@ class Listing:
 
     def rows(self, heading: Sequence[Row], rows: Iterable[tuple[JsonObject, Row]]) -> Iterator[str]:
         """The lines of a table. Callers pass this method as a `kube.printers.tables.Arrange`."""
-        from backstay.kube.printers.tabwriter import Widths
-
         widths = Widths()
         for row in heading:
             widths.learn(row)
@@ -73,8 +72,6 @@ class Listing:
         return in_order((((number, 0, ""), lines) for number, lines in texts), self.spill, self.held_bytes)
 
     def _sort_key_of(self, item: JsonObject | None) -> SortKey:
-        from backstay.kube.printers.tables import UNREADABLE
-
         return _FIRST if self.order is None or item is None or UNREADABLE in item else self.order(item)
 
 
@@ -99,10 +96,6 @@ def in_order(
 
 def _spilled(pieces: Iterable[_Piece], spill: Path, held_bytes: int) -> Iterator[list[str]]:
     # Imported here, because loading the encryption would take longer than printing a short list.
-    import os
-
-    from backstay.repository.external_sort import Packing, Sorter
-
     packing = Packing[_Piece](lambda many: json.dumps(list(many)).encode(), _decode, _size)
     with Sorter(_piece_sort_key, packing, spill, os.urandom, part_bytes=held_bytes) as sorter:
         for part in pieces:

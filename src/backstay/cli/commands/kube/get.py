@@ -9,7 +9,6 @@ import itertools
 import sys
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import click
 
@@ -26,11 +25,10 @@ from backstay.cli.output.terminal import Printed
 from backstay.errors.suggest import advice
 from backstay.kube.resource_arguments import ObjectRequest, Question, ask, say_none_found
 from backstay.resolve.kube_settings import KubeSettings
-
-if TYPE_CHECKING:
-    from backstay.kube.objects import Objects
-    from backstay.kube.resources import Resource
-    from backstay.kube.values import KubernetesObject
+lazy from backstay.kube.objects import Objects
+lazy from backstay.kube.resources import Resource
+lazy from backstay.kube.values import PROBLEMS, KubernetesObject
+lazy from backstay.resolve.point_in_time import period_of_opened
 
 _WARNINGS = 3
 
@@ -91,8 +89,6 @@ def command(
         if not reading.missing and not reading.count and (output.form.is_table or output.form.name == "name"):
             resources = [resource for resource, _ in groups if resource is not None]
             say_none_found(question, resources, objects, call.reporting, is_chosen=choice.has_selector)
-            from backstay.resolve.point_in_time import period_of_opened
-
             if period := period_of_opened(objects, call.now()):
                 call.reporting.note(period)
     if reading.as_stored:
@@ -149,8 +145,6 @@ class _Reading:
                 yield _resource(found, self._objects), found
 
     def _found(self, request: ObjectRequest) -> Iterator[KubernetesObject]:
-        from backstay.kube.values import PROBLEMS
-
         if self.count == self._limit:
             return
         for obj in watched(self._there(request), self._reporting, "read"):

@@ -1,12 +1,9 @@
 """Tells the user of a kube command why a Secret has no values. The note goes to stderr, so that the output stays the same."""
 
-from typing import TYPE_CHECKING
-
 from backstay.cli.output.reporter import Reporting
-
-if TYPE_CHECKING:
-    from backstay.kube.compare import ObjectChange
-    from backstay.kube.values import KubernetesObject
+lazy from backstay.kube.compare import ObjectChange, shown
+lazy from backstay.kube.redaction import is_secret
+lazy from backstay.kube.values import KubernetesObject
 
 HIDDEN_NOTE = "the values of Secrets are hidden; to print them, add --show-secrets"
 
@@ -27,14 +24,10 @@ class HiddenSecrets:
 
     def count(self, obj: KubernetesObject | None) -> None:
         """Remember that `obj` is printed. The caller has redacted it."""
-        from backstay.kube.redaction import is_secret
-
         self._has_hidden |= not self._show_secrets and obj is not None and is_secret(obj.identity, obj.json)
 
     def change(self, change: ObjectChange, *, only_fields: bool = False) -> ObjectChange:
         """`change` as it may be printed. With `only_fields`, the caller prints no whole objects."""
-        from backstay.kube.compare import shown
-
         for obj in (change.before, change.after) if change.fields or not only_fields else ():
             self.count(obj)
         return change if self._show_secrets else shown(change)

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
@@ -17,15 +17,17 @@ from backstay.errors.suggest import advice, fragment, options
 from backstay.kube.resource_arguments import ask
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.sources import find_repository, has_several_backups
-
-if TYPE_CHECKING:
-    from backstay.kube.history.revisions import ObjectRevision
-    from backstay.kube.objects import Objects
-    from backstay.kube.objects.revision_times import Moments
-    from backstay.kube.values import KubernetesObject
-    from backstay.text.values import Revision
-    from backstay.undelete.object_history import FindKeys
-
+lazy from backstay.cli.commands.kube.caller import caller_of
+lazy from backstay.cli.output.object_changes import value_text
+lazy from backstay.cli.output.tables import printable
+lazy from backstay.kube.compare import MISSING
+lazy from backstay.kube.history.revisions import ObjectRevision, revisions_of, version_to_restore, without_last_applied
+lazy from backstay.kube.objects import Objects
+lazy from backstay.kube.objects.revision_times import Moments, moments_around
+lazy from backstay.kube.restore.remedies import name_of
+lazy from backstay.kube.values import KubernetesObject
+lazy from backstay.text.values import Revision
+lazy from backstay.undelete.object_history import FindKeys, read_object_history
 
 _SHOWN_FIELDS = 12
 _COLOURS = {"created": "green", "changed": "yellow", "deleted": "red"}
@@ -66,8 +68,6 @@ def history(
     from the timestamps of Leases and Events at nearby revisions. If compaction has removed the first revision, the first line
     says `found` instead of `created`. You can also name a deleted object.
     """
-    from backstay.kube.history.revisions import revisions_of
-
     find_keys = partial(_keys, words, namespace)
     repository = find_repository(source, kube.sources.access)
     if repository is None or repository[1] or kube.sources.at or kube.revision:
@@ -109,10 +109,6 @@ class _Read(NamedTuple):
 
 def _way_back(call: Call, read: _Read) -> str:
     """The command that restores a deleted object, or the version before the last change of its content."""
-    from backstay.cli.commands.kube.caller import caller_of
-    from backstay.kube.history.revisions import version_to_restore
-    from backstay.kube.restore.remedies import name_of
-
     if (found := version_to_restore(read.versions)) is None or found.revision not in read.states:
         return ""
     name = name_of(found.object.identity)
@@ -124,8 +120,6 @@ def _way_back(call: Call, read: _Read) -> str:
 
 
 def _read_one_state(call: Call, kube: KubeSettings, source: str, find_keys: FindKeys) -> _Read:
-    from backstay.kube.objects.revision_times import moments_around
-
     with kube.open(source, call.reporting) as objects, call.reporting.waiting("reading"):
         past = next(filter(None, (list(objects.versions(key)) for key in find_keys(objects))), [])
         deleted = moments_around(objects, (one.revision for one in past if one.object is None))
@@ -137,8 +131,6 @@ def _read_one_state(call: Call, kube: KubeSettings, source: str, find_keys: Find
 
 
 def _read_repository(call: Call, kube: KubeSettings, source: str, find_keys: FindKeys) -> _Read:
-    from backstay.undelete.object_history import read_object_history
-
     past, period = read_object_history(
         kube.sources, source, kube.settings(), find_keys, call.reporting, kube.store_keys
     )
@@ -163,10 +155,6 @@ def _keys(words: tuple[str, ...], namespace: str | None, objects: Objects) -> li
 
 
 def _text(found: list[ObjectRevision], deleted: Mapping[Revision, Moments], *, all_fields: bool) -> str:
-    from backstay.cli.output.object_changes import value_text
-    from backstay.cli.output.tables import printable
-    from backstay.kube.history.revisions import without_last_applied
-
     colours = wants_colours()
     most = None if all_fields else _SHOWN_FIELDS
     lines = []
@@ -191,8 +179,6 @@ def _text(found: list[ObjectRevision], deleted: Mapping[Revision, Moments], *, a
 
 
 def _plain(entry: ObjectRevision, moments: Moments | None) -> dict[str, Any]:
-    from backstay.kube.compare import MISSING
-
     return {
         "revision": entry.revision,
         "event": entry.event.value,

@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
@@ -29,16 +28,24 @@ from backstay.runtime.malloc import keep_small_blocks
 from backstay.telemetry import Reporter, SilentReporter
 from backstay.text.plural import counted
 from backstay.undelete.state_read import StateRead
-
-if TYPE_CHECKING:
-    from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion
-    from backstay.cli.output.json_yaml import Plain
-    from backstay.kube.compare import Change
-    from backstay.kube.export.lost import Lost, NotListed
-    from backstay.kube.objects import Objects
-    from backstay.kube.objects.revision_times import Moments
-    from backstay.kube.values import Identity
-
+lazy from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion
+lazy from backstay.cli.commands.kube.restore_report import gap_plain
+lazy from backstay.cli.output import object_changes as render
+lazy from backstay.cli.output.deletions import deletion_lines, summary_plain
+lazy from backstay.cli.output.json_yaml import Plain
+lazy from backstay.cli.output.tables import columns
+lazy from backstay.kube.cluster_uid import why_other_cluster
+lazy from backstay.kube.compare import Change
+lazy from backstay.kube.export.deletion_times import deletions
+lazy from backstay.kube.export.lost import Lost, NotListed
+lazy from backstay.kube.export.lost import lost as find_lost
+lazy from backstay.kube.history.losses import Scope, present_in
+lazy from backstay.kube.objects import Objects
+lazy from backstay.kube.objects.revision_times import Moments
+lazy from backstay.kube.values import Identity
+lazy from backstay.resolve.point_in_time import opened_objects, period_of_opened
+lazy from backstay.undelete.source_deletions import deletions_of
+lazy from backstay.undelete.state_finder import StateFinder
 
 _LIVE = "live"
 _MOST_NAMED = 50
@@ -90,17 +97,6 @@ def lost(
 
     To see every difference, also in objects that controllers create, use `backstay kube diff`.
     """
-    from backstay.cli.commands.kube.restore_report import gap_plain
-    from backstay.cli.output import object_changes as render
-    from backstay.cli.output.deletions import summary_plain
-    from backstay.kube.cluster_uid import why_other_cluster
-    from backstay.kube.compare import Change
-    from backstay.kube.export.deletion_times import deletions
-    from backstay.kube.export.lost import lost
-    from backstay.kube.history.losses import Scope, present_in
-    from backstay.resolve.point_in_time import period_of_opened
-    from backstay.undelete.state_finder import StateFinder
-
     keep_small_blocks()
     if first is None:
         first, sources = implied_source(
@@ -144,7 +140,7 @@ def lost(
         period = state.period or period_of_opened(before, call.now())
         restore = StateRead(caller, first, before, typed, kube.sources.at).restore
         resources, names = compared(types, before, after, namespace)
-        answer = lost(before, after, resources=resources, namespace=namespace, names=names)
+        answer = find_lost(before, after, resources=resources, namespace=namespace, names=names)
         for change in awaited(answer.changes, call.reporting, "comparing"):
             counts[change.change] += 1
             if change.change is Change.DELETED:
@@ -237,9 +233,6 @@ def _opened_present(kube: KubeSettings, source: str, reporter: Reporter) -> Abst
 def _deletions_of_week(
     call: Call, source: str, kube: KubeSettings, live: Objects, namespace: str | None
 ) -> DeletionSummary | None:
-    from backstay.resolve.point_in_time import opened_objects
-    from backstay.undelete.source_deletions import deletions_of
-
     def open_backup(at: str) -> AbstractContextManager[Objects]:
         return opened_objects(kube.sources, source, kube.settings(), SilentReporter(), at=at, keys=kube.store_keys)
 
@@ -249,8 +242,6 @@ def _deletions_of_week(
 
 
 def _show_without_key(call: Call, summary: DeletionSummary, problem: errors.BackstayError) -> None:
-    from backstay.cli.output.deletions import summary_plain
-
     call.show(
         {"deletions": summary_plain(summary), "not_compared": problem.what},
         lambda: _deletions_text(summary.listed, call),
@@ -261,8 +252,6 @@ def _show_without_key(call: Call, summary: DeletionSummary, problem: errors.Back
 
 
 def _deletions_text(listed: Sequence[ListedDeletion], call: Call) -> str:
-    from backstay.cli.output.deletions import deletion_lines
-
     def with_typed_options(one: ListedDeletion) -> Command:
         return fragment("{}{}", caller_of(call).restore_command(one.source, "", needs_etcd=True), one.choice)
 
@@ -320,9 +309,6 @@ def _gone_for_good(gone: Sequence[NotListed], restore: Command) -> Iterator[str]
 
 
 def _ending(answer: Lost, counts: Counter[Change], restore: Command) -> str:
-    from backstay.cli.output import object_changes as render
-    from backstay.cli.output.tables import columns
-
     lines = []
     if answer.volumes:
         rows = [(volume.name, volume.claim, volume.policy, volume.where, str(volume.fate)) for volume in answer.volumes]

@@ -11,6 +11,8 @@ for other sources, the revision.
 
 from pathlib import Path
 
+lazy import click
+
 from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.sources import source_options
@@ -22,8 +24,6 @@ KUBERNETES = "Kubernetes"
 
 def kube_options(function: CommandBody) -> CommandBody:
     """Add the options for reading Kubernetes objects; the function gets `kube`."""
-
-    import click
 
     file = click.Path(path_type=Path, dir_okay=False)
     parameters = [

@@ -11,11 +11,18 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+lazy import click
+
 from backstay import errors
 from backstay.cli.commands.kube.external_sort import Listing, SortKey
 from backstay.cli.commands.kube.output_formats import Form, form_option, text_of
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import given_time
+lazy from backstay.kube.printers.column_selection import section_of
+lazy from backstay.kube.printers.columns import Context
+lazy from backstay.kube.printers.sort_by import sorting_key
+lazy from backstay.kube.printers.tables import Options, drawn
+lazy from backstay.runtime.clock import SystemClock
 
 if TYPE_CHECKING:
     from backstay.kube.objects import Objects
@@ -61,10 +68,6 @@ class Output:
         )
 
     def _table(self, groups: Sequence[Group], objects: Objects, question: Question) -> Iterable[str]:
-        from backstay.kube.printers.column_selection import section_of
-        from backstay.kube.printers.columns import Context
-        from backstay.kube.printers.tables import Options, drawn
-
         kinds = {resource.group_resource for resource, _ in groups if resource is not None}
         options = Options(
             self.form.is_wide,
@@ -80,8 +83,6 @@ class Output:
 
 def printing_options(function: CommandBody) -> CommandBody:
     """Add -o and the options of the table; the function gets `output`. `kube_options` must be above this decorator."""
-    import click
-
     parameters = [
         click.Option(["--sort-by"], default="", metavar="PATH", help="Sort by the value at this JSONPath."),
         click.Option(["--show-labels"], is_flag=True, help="Show all labels in the last column of tables."),
@@ -108,8 +109,6 @@ def _output(
     show_managed_fields: bool,
     age_at: str | None,
 ) -> Output:
-    from backstay.runtime.clock import SystemClock
-
     return Output(
         form,
         Listing(_order(sort_by), kube.sources.access.scratch),
@@ -126,7 +125,6 @@ def _order(path: str) -> Callable[[JsonObject], SortKey] | None:
     """The sort key for --sort-by; None for the order in which objects are read."""
     if not path:
         return None
-    from backstay.kube.printers.sort_by import sorting_key
 
     @contextmanager
     def explained() -> Iterator[None]:

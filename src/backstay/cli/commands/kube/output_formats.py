@@ -5,7 +5,7 @@
 """
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 import click
 
@@ -16,10 +16,15 @@ from backstay.cli.options.shared import OUTPUT, collecting, given_flags
 from backstay.cli.output.tables import printable
 from backstay.errors import FormatError
 from backstay.errors.suggest import advice
-
-if TYPE_CHECKING:
-    from backstay.cli.commands.kube.external_sort import Listing
-    from backstay.kube.values import JsonObject, KubernetesObject
+lazy from backstay.cli.commands.kube.external_sort import Listing
+lazy from backstay.kube.history.managed_fields import line_writers
+lazy from backstay.kube.printers.custom_columns import draw_custom_columns, read_custom_columns
+lazy from backstay.kube.printers.json_text import json_of
+lazy from backstay.kube.printers.jsonpath import print_listed, read_template
+lazy from backstay.kube.printers.objects import as_list, list_in_parts, without_managed_fields
+lazy from backstay.kube.printers.tabwriter import one_line
+lazy from backstay.kube.printers.yaml_text import yaml_of
+lazy from backstay.kube.values import JsonObject, KubernetesObject
 
 TABLES = ("table", "wide")
 PLAIN = ("json", "yaml", "name", "writers")
@@ -103,9 +108,6 @@ def text_of(
     Objects are not kept in memory, except for a JSONPath template about the whole list. `listing` sorts the output.
     Raises `USAGE` for an invalid template.
     """
-    from backstay.kube.printers.objects import without_managed_fields
-    from backstay.kube.printers.tabwriter import one_line
-
     if form.name == "name":
         return listing.texts((obj.json, one_line(f"{_kind(obj)}/{obj.identity.name}") + "\n") for obj in every)
     # Leave out objects that could not be decoded, because `kubectl apply` would create empty objects.
@@ -141,16 +143,10 @@ def _printed(
 def _written(
     form: Form, items: Iterable[JsonObject], listing: Listing, *, is_single: bool, headers: bool
 ) -> Iterator[str]:
-    from backstay.kube.printers.objects import as_list, list_in_parts
-
     if form.name == "custom-columns":
-        from backstay.kube.printers.custom_columns import draw_custom_columns, read_custom_columns
-
         columns = read_custom_columns(form.argument)
         yield from draw_custom_columns(columns, items, headers=headers, arrange=listing.rows)
     elif form.name in TEMPLATES:
-        from backstay.kube.printers.jsonpath import print_listed, read_template
-
         template, as_json = read_template(_unquoted(form.argument)), form.name != "jsonpath"
         parts = None if is_single else print_listed(template, items, listing.numbered, as_json=as_json)
         if parts is not None:
@@ -164,12 +160,10 @@ def _written(
             yield _with_writers(item)
     else:
         if form.name == "json":
-            from backstay.kube.printers.json_text import json_of as write
-
+            write = json_of
             between, end = ",\n", "\n"
         else:
-            from backstay.kube.printers.yaml_text import yaml_of as write
-
+            write = yaml_of
             between, end = "\n", ""
         one = next(iter(items), None) if is_single else None
         yield from (write(one),) if one is not None else list_in_parts(items, write, between)
@@ -178,10 +172,6 @@ def _written(
 
 def _with_writers(item: JsonObject) -> str:
     """The YAML of an object, and beside each line the field manager that wrote it."""
-    from backstay.kube.history.managed_fields import line_writers
-    from backstay.kube.printers.objects import without_managed_fields
-    from backstay.kube.printers.yaml_text import yaml_of
-
     text = yaml_of(without_managed_fields(item))
     writers = list(map(printable, line_writers(text, item)))
     width = max(map(len, writers), default=0)

@@ -7,14 +7,10 @@ awaited(changes, ...)      shows progress only while the next item takes long
 import itertools
 import threading
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING
 
 from backstay.cli.output.reporter import PATIENCE_SECONDS, Reporting
-
-if TYPE_CHECKING:
-    from backstay.kube.values import KubernetesObject
-    from backstay.telemetry.progress import Progress
-
+lazy from backstay.kube.values import KubernetesObject
+lazy from backstay.telemetry.progress import Progress
 
 _STEP = 1 << 20
 _BEGINS_AT = 8 << 20

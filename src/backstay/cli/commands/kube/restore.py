@@ -17,6 +17,9 @@ from backstay.cli.options.shared import Duration
 from backstay.errors import ExitStatus
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.runtime.malloc import keep_small_blocks
+lazy from backstay.cli.commands.kube.restore_screens import Screens
+lazy from backstay.undelete.job import open_job
+lazy from backstay.undelete.request import RestoreRequest
 
 
 @own_command(
@@ -108,10 +111,6 @@ def command(call: Call, *, source: str, kube: KubeSettings, **options: Any) -> i
 
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """
-    from backstay.cli.commands.kube.restore_screens import Screens
-    from backstay.undelete.job import open_job
-    from backstay.undelete.request import RestoreRequest
-
     keep_small_blocks()
     request = RestoreRequest(source=source, kube=kube, **options)
     with open_job(request, caller_of(call), call.environment) as job, Screens(call, job) as screens:

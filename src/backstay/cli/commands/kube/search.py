@@ -6,7 +6,7 @@ A match in the value of a Secret is listed without that value.
 from collections.abc import Iterator
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
@@ -21,12 +21,19 @@ from backstay.errors import ExitStatus
 from backstay.kube.resource_arguments import warn_if_absent
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.sources import find_repository
-
-if TYPE_CHECKING:
-    from backstay.kube.objects import Objects
-    from backstay.kube.resources import Resource
-    from backstay.kube.search import Match, Search
-    from backstay.kube.values import JsonObject, KubernetesObject
+lazy from backstay.cli.output.object_changes import value_text
+lazy from backstay.cli.output.tables import columns
+lazy from backstay.kube import search
+lazy from backstay.kube.objects import Choice, Objects
+lazy from backstay.kube.printers.objects import without_managed_fields
+lazy from backstay.kube.redaction import REDACTED, redact
+lazy from backstay.kube.resources import Resource
+lazy from backstay.kube.search import Match, Search
+lazy from backstay.kube.search_prefilter import may_be_default, sieve_for
+lazy from backstay.kube.values import JsonObject, KubernetesObject
+lazy from backstay.resolve.point_in_time import period_of_opened
+lazy from backstay.sources import key_text
+lazy from backstay.undelete.kept_objects import KeptObjects
 
 _FOUND_NOTHING = 1
 _NO_MATCH = "no object matches"
@@ -103,8 +110,6 @@ def command(
     )
     repository = find_repository(source, kube.sources.access)
     if history and repository is not None and not (repository[1] or kube.sources.at or kube.revision):
-        from backstay.undelete.kept_objects import KeptObjects
-
         kept = KeptObjects(kube, source, versions, call.reporting)
         hits = _first_hits(call, find(watched(kept.read(), call.reporting, "search")), limit)
         hits.sort(key=lambda hit: hit.object.mod_revision)
@@ -142,8 +147,6 @@ def _first_hits(call: Call, found: Iterator[Hit], limit: int) -> list[Hit]:
 
 
 def _say_no_match(call: Call, objects: Objects, types: str, namespace: str | None, *, hides_secrets: bool) -> None:
-    from backstay.resolve.point_in_time import period_of_opened
-
     resources = [objects.find(type_name) for type_name in types.split(",") if type_name]
     if not _is_there(objects, resources, namespace):
         warn_if_absent([objects], resources, namespace, call.reporting)
@@ -157,8 +160,6 @@ def _say_no_match(call: Call, objects: Objects, types: str, namespace: str | Non
 
 def _is_there(objects: Objects, resources: list[Resource], namespace: str | None) -> bool:
     """Whether any object was searched. If not, the command reports which objects exist."""
-    from backstay.kube.objects import Choice
-
     choices = [Choice(resource, namespace) for resource in resources] or [Choice(None, namespace)]
     return any(True for choice in choices for _ in objects.heads(choice))
 
@@ -183,8 +184,6 @@ def _words(words: tuple[str, ...], *, has_others: bool) -> tuple[str, str]:
 
 
 def _searches(text: str, label: str, field: str, jsonpath: str, *, ignore_case: bool) -> list[Search]:
-    from backstay.kube import search
-
     try:
         return [
             *([search.for_label(label)] if label else []),
@@ -200,9 +199,6 @@ def _objects(
     objects: Objects, types: str, namespace: str | None, wanted: str, *, history: bool, reads_secrets: bool
 ) -> Iterator[KubernetesObject]:
     """The objects to search, without those that obviously do not contain `wanted`."""
-    from backstay.kube.objects import Choice
-    from backstay.kube.search_prefilter import may_be_default, sieve_for
-
     is_default = bool(wanted) and may_be_default(wanted, objects)
     sieve = sieve_for(wanted, objects.release, shows_secrets=reads_secrets, is_default=is_default)
     chosen = [Choice(objects.find(type_name), namespace) for type_name in types.split(",") if type_name]
@@ -220,9 +216,6 @@ def _hits(
 
     With `reads_secrets`, the last search also looks at redacted values, and reports only the paths that match.
     """
-    from backstay.kube.printers.objects import without_managed_fields
-    from backstay.kube.redaction import REDACTED, redact
-    from backstay.kube.search import Match
 
     def searched(json: JsonObject) -> JsonObject:
         return json if managed else without_managed_fields(json)
@@ -243,9 +236,6 @@ def _hits(
 
 
 def _table(hits: list[Hit], *, history: bool) -> str:
-    from backstay.cli.output.object_changes import value_text
-    from backstay.cli.output.tables import columns
-
     header = ("OBJECT", *(("REVISION",) if history else ()), "PATH", "VALUE")
     rows = [
         (
@@ -260,8 +250,6 @@ def _table(hits: list[Hit], *, history: bool) -> str:
 
 
 def _plain(hit: Hit) -> dict[str, Any]:
-    from backstay.sources import key_text
-
     identity = hit.object.identity
     return {
         "key": key_text(hit.object.key),

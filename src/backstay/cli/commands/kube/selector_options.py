@@ -4,14 +4,16 @@
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+lazy import click
 
 from backstay import errors
 from backstay.cli.options.option_groups import CommandBody, Family, attach
-
-if TYPE_CHECKING:
-    from backstay.kube.printers.selectors import Selectors
-    from backstay.kube.values import KubernetesObject
+lazy from backstay.kube.printers.field_selectors import read_field_selector
+lazy from backstay.kube.printers.label_selectors import read_label_selector
+lazy from backstay.kube.printers.selectors import Selectors
+lazy from backstay.kube.redaction import redact
+lazy from backstay.kube.values import KubernetesObject
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,16 +32,12 @@ class Choice:
 
     def shown(self, obj: KubernetesObject) -> KubernetesObject | None:
         """The object as it may be shown; None if the selectors leave it out."""
-        from backstay.kube.redaction import redact
-
         shown = obj if self.show_secrets else redact(obj)
         return shown if self.selectors.fit(shown) else None
 
 
 def choice_options(function: CommandBody) -> CommandBody:
     """Add the options that choose objects; the function gets `choice`."""
-    import click
-
     parameters = [
         click.Option(["--namespace", "-n"], help="The namespace. Default: `default`."),
         click.Option(["--all-namespaces", "-A", "everywhere"], is_flag=True, help="All namespaces."),
@@ -55,10 +53,6 @@ def choice_options(function: CommandBody) -> CommandBody:
 def _choice(
     *, namespace: str | None, everywhere: bool, selector: str, field_selector: str, show_secrets: bool
 ) -> Choice:
-    from backstay.kube.printers.field_selectors import read_field_selector
-    from backstay.kube.printers.label_selectors import read_label_selector
-    from backstay.kube.printers.selectors import Selectors
-
     try:
         labels, fields = read_label_selector(selector), read_field_selector(field_selector)
     except errors.FormatError as problem:

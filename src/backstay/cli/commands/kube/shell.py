@@ -2,7 +2,7 @@
 
 import shutil
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 import click
 
@@ -16,9 +16,11 @@ from backstay.durable.disk import LocalDisk
 from backstay.durable.scratch import scratch_place
 from backstay.durable.temporary import scratch_directory
 from backstay.resolve.kube_settings import KubeSettings
-
-if TYPE_CHECKING:
-    from backstay.kube.objects import Objects
+lazy from backstay.cli.commands.kube import user_program
+lazy from backstay.kube.objects import Objects
+lazy from backstay.kube.read_only_api.api import Api
+lazy from backstay.kube.read_only_api.server import serving
+lazy from backstay.resolve.point_in_time import label_of_opened
 
 
 @own_command(
@@ -49,8 +51,6 @@ def command(
     Your shell, or COMMAND, runs with a KUBECONFIG for that API, and its exit status is returned. Your own kubeconfig is not
     changed. Without --show-secrets, Secrets can be listed as a table, but not read.
     """
-    import asyncio
-
     _check(call, words, file)
     with (
         kube.open(source, call.reporting) as objects,
@@ -84,11 +84,6 @@ async def _serve(
     file: Path | None,
     show_secrets: bool,
 ) -> int:
-    from backstay.cli.commands.kube import user_program
-    from backstay.kube.read_only_api.api import Api
-    from backstay.kube.read_only_api.server import serving
-    from backstay.resolve.point_in_time import label_of_opened
-
     context, state = label_of_opened(objects), objects.source.describe()
     async with serving(Api(objects, call.clock, show_secrets=show_secrets), private, call.now()) as endpoint:
         kubeconfig = (file or private / "kubeconfig").absolute()

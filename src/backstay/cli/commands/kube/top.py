@@ -1,6 +1,6 @@
 """`backstay kube top`: what fills etcd, by kind, namespace and object."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 from click.core import ParameterSource
@@ -12,9 +12,11 @@ from backstay.cli.options.shared import Format
 from backstay.cli.output.line_wrap import paragraph, width
 from backstay.errors.suggest import advice
 from backstay.resolve.kube_settings import KubeSettings
-
-if TYPE_CHECKING:
-    from backstay.kube.objects.usage import Usage
+lazy from backstay.cli.output.tables import Cell, columns
+lazy from backstay.kube.objects.usage import Usage, usage_of
+lazy from backstay.resolve.point_in_time import state_of_opened
+lazy from backstay.resolve.quota import quota_of
+lazy from backstay.text.values import size_text
 
 _ROWS_ON_TERMINAL = 3
 _REMEDY = "To shrink it, delete LIVE objects that nobody needs. `backstay defragment --compact` frees HISTORY and unused pages."
@@ -41,10 +43,6 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
     objects, which a compaction can remove. etcd's file also contains free pages;
     `backstay defragment` returns them to the disk.
     """
-    from backstay.kube.objects.usage import usage_of
-    from backstay.resolve.point_in_time import state_of_opened
-    from backstay.resolve.quota import quota_of
-
     is_default = click.get_current_context().get_parameter_source("limit") is ParameterSource.DEFAULT
     if is_default and call.output is Format.TABLE and not call.reporting.shows_rows:
         limit = _ROWS_ON_TERMINAL
@@ -64,16 +62,11 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
 
 
 def _file_text(file_bytes: int, quota: int | None) -> str:
-    from backstay.text.values import size_text
-
     limit = "" if quota is None else f"; its quota is {size_text(quota)}" if quota else "; it has no quota"
     return f"database file: {size_text(file_bytes)}{limit}"
 
 
 def _top_text(usage: Usage) -> str:
-    from backstay.cli.output.tables import Cell, columns
-    from backstay.text.values import size_text
-
     def name_cell(name: str, other_columns: int) -> Cell:
         """On a terminal, a name that would break its row loses its middle."""
         room = max(20, (width() or 1000) - other_columns)

@@ -1,7 +1,6 @@
 """`backstay kube trace`: the history of an object, and of the objects that it causes."""
 
 from contextlib import closing
-from typing import TYPE_CHECKING
 
 import click
 
@@ -13,11 +12,15 @@ from backstay.cli.options.shared import Duration, Format
 from backstay.cli.output.terminal import terminal_text, wants_colours
 from backstay.errors import ExitStatus
 from backstay.resolve.kube_settings import KubeSettings
-
-if TYPE_CHECKING:
-    from backstay.cli.output.json_yaml import Plain
-    from backstay.kube.history.trace import Step
-
+lazy from backstay.cli.output.json_yaml import Plain, json_text
+lazy from backstay.cli.output.tables import printable
+lazy from backstay.cli.output.terminal import painted
+lazy from backstay.kube.history.source import new_steps, stored_steps
+lazy from backstay.kube.history.trace import Step, Story, is_ready
+lazy from backstay.kube.objects import Choice
+lazy from backstay.kube.values import Identity
+lazy from backstay.resolve.connection_options import duration_seconds
+lazy from backstay.sources.live import LiveSource
 
 _TRACE_COLOURS = {"created": "green", "deleted": "red", "changed": "yellow", "found": "cyan"}
 
@@ -59,13 +62,6 @@ def trace(
     With `live` it continues until --for, --until or Ctrl-C ends it, and the object need not exist yet. Other sources show all
     stored revisions since the last compaction.
     """
-    from backstay.kube.history.source import new_steps, stored_steps
-    from backstay.kube.history.trace import Story, is_ready
-    from backstay.kube.objects import Choice
-    from backstay.kube.values import Identity
-    from backstay.resolve.connection_options import duration_seconds
-    from backstay.sources.live import LiveSource
-
     plain: list[Plain] = []
     is_reached = False
     with kube.open(source, call.reporting) as objects:
@@ -106,9 +102,6 @@ def trace(
 
 
 def _line(step: Step) -> str:
-    from backstay.cli.output.tables import printable
-    from backstay.cli.output.terminal import painted
-
     name = f"{step.identity.kind or step.identity.resource} {step.identity.name}"
     by = ", ".join(dict.fromkeys(str(author) for author in step.authors))
     what = painted(step.event, _TRACE_COLOURS[step.event], wants_colours())
@@ -119,8 +112,6 @@ def _line(step: Step) -> str:
 
 
 def _print_json(step: Step) -> None:
-    from backstay.cli.output.json_yaml import json_text
-
     click.echo(terminal_text(json_text(_event_plain(step), pretty=False)))
 
 

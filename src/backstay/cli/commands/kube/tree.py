@@ -1,6 +1,6 @@
 """`backstay kube tree`: the hierarchy of keys, with counts and bytes."""
 
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -9,11 +9,11 @@ from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.resolve.kube_settings import KubeSettings
-
-if TYPE_CHECKING:
-    from backstay.cli.output.tables import TreeRow
-    from backstay.kube.key_counts import Branch
-
+lazy from backstay.cli.output.tables import TreeRow, tree_text
+lazy from backstay.kube import key_counts
+lazy from backstay.kube.key_counts import Branch
+lazy from backstay.sources import Selection
+lazy from backstay.text.values import size_text
 
 _ALL_LEVELS = 64
 
@@ -42,14 +42,10 @@ def tree(call: Call, *, source: str, selection: str, depth: int, names: bool, ku
 
     PREFIX selects keys like in `backstay keys`. With -o json, every node has a `path`, and its children in `below`.
     """
-    from backstay.cli.output.tables import tree_text
-    from backstay.kube.key_counts import tree
-    from backstay.sources import Selection
-
     with kube.open(source, call.reporting) as objects:
         with call.reporting.waiting("counting"):
             entries = objects.source.keys(Selection.parse(selection), objects.settings.at)
-            root = tree(entries, _ALL_LEVELS if names else depth)
+            root = key_counts.tree(entries, _ALL_LEVELS if names else depth)
         if not root.keys:
             say_no_keys(objects.source, selection, objects.settings.at, call.reporting)
     branches = list(root.children.values())
@@ -60,9 +56,6 @@ def tree(call: Call, *, source: str, selection: str, depth: int, names: bool, ku
 
 
 def _tree_row(branch: Branch) -> TreeRow:
-    from backstay.cli.output.tables import TreeRow
-    from backstay.text.values import size_text
-
     cells = (branch.keys, size_text(branch.value_bytes))
     return TreeRow(branch.name, cells, tuple(_tree_row(child) for child in branch.children.values()))
 

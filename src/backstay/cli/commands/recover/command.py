@@ -6,7 +6,7 @@
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -51,9 +51,8 @@ from backstay.resolve.recovery.later_pki import only_pki_is_missing
 from backstay.resolve.sources import Sources
 from backstay.runtime.machine import SYSTEM_STATE
 from backstay.runtime.malloc import keep_small_blocks
-
-if TYPE_CHECKING:
-    from backstay.remote.statefulset.connection import Target
+lazy from backstay.cli.commands.recover.hosts import recover_hosts
+lazy from backstay.remote.statefulset.connection import Target
 
 _PATH = click.Path(path_type=Path, readable=False)
 
@@ -232,8 +231,6 @@ def command(
     keep_small_blocks()
     call.dry_run = call.dry_run or plan_only
     if host_names is not None or statefulset is not None:
-        from backstay.cli.commands.recover.hosts import recover_hosts
-
         return recover_hosts(call, statefulset or host_names or "", {**options, "sources": sources})
     request = parse_request(sources=sources, **options)
     host = host_for(sources.access, data_dir=request.data_dir, cluster=sources.cluster, saves=not call.dry_run)

@@ -52,6 +52,8 @@ from backstay.snapshot.restore.plan import encryption_notice
 from backstay.telemetry import Progress
 from backstay.telemetry.details import tell_detail
 from backstay.text.values import size_text
+lazy from backstay.cli.commands.restore.plan import RestorePreview
+lazy from backstay.resolve.snapshot_restore import restore_directories
 
 
 @repository_command(
@@ -244,8 +246,6 @@ def _file_to_file(call: RepositoryCall, source: Path, target: Path, unpacking: U
 def _file_to_directories(
     call: RepositoryCall, source: Path, target: Path, options: DataDirOptions, unpacking: Unpacking
 ) -> None:
-    from backstay.resolve.snapshot_restore import restore_directories
-
     with call.progress() as progress:
         output = restore_directories(
             source,
@@ -288,8 +288,6 @@ def _forecast(
     progress: Progress,
     reporting: Reporting,
 ) -> tuple[dict[str, Plain], Callable[[], str]]:
-    from backstay.cli.commands.restore.plan import RestorePreview
-
     progress.begin("reading keys", None)
     outlook = RestorePreview(repository, point, state, decryption_of(encryption_config))
     return outlook.as_data(target), partial(outlook.as_text, target, in_full=reporting.verbose)

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.agent.destination import NO_DRILL, OwnMaintenance
@@ -26,9 +25,8 @@ from backstay.history.events import find_events, one_per_event
 from backstay.repository.notes.verification_results import DRILLED, SAME_FILE
 from backstay.text.plural import counted
 from backstay.text.values import size_text
-
-if TYPE_CHECKING:
-    from backstay.backups.restore.restore import RestoredPoint
+lazy from backstay.backups.companions.collect import COMPANION_NOT_MOUNTED
+lazy from backstay.backups.restore.restore import RestoredPoint
 
 
 def show_plan(call: Call, plan: AgentPlan | Mapping[str, bool]) -> None:
@@ -184,8 +182,6 @@ def _own_warnings(outcome: CopyOutcome) -> list[Finding]:
 
 def _unmounted_files(outcome: CopyOutcome) -> list[Finding]:
     """These notes are printed too, because only a pod can see what it lacks."""
-    from backstay.backups.companions.collect import COMPANION_NOT_MOUNTED
-
     return [one for one in dict.fromkeys(outcome.findings) if one.code == COMPANION_NOT_MOUNTED.code]
 
 

@@ -30,6 +30,14 @@ from backstay.runtime import native
 from backstay.server.settings import Notice, Resolved, ServerSettings, gather, resolve
 from backstay.server.settings.flag_types import Given
 from backstay.telemetry.log import FIELDS, fields
+lazy from backstay.cli.commands.serve.dry_run import show_plan, systemd_unit
+lazy from backstay.cli.commands.serve.log import http2_debugging, logging_to, still
+lazy from backstay.cli.commands.serve.process import prepare_process, serve
+lazy from backstay.resolve.servers import open_server
+lazy from backstay.runtime.child_processes import program_of
+lazy from backstay.server import event_loop
+lazy from backstay.server.etcd_version import VERSION
+lazy from backstay.store.durable import check_store
 
 LARGEST_FILE = 4 << 20
 _LISTEN = "listen-client-urls"
@@ -125,8 +133,6 @@ def command(
     """
     flags = given_flags(etcd_flags)
     if version:
-        from backstay.server.etcd_version import VERSION
-
         click.echo(f"etcd Version: {VERSION}\nbackstay Version: {backstay.__version__}")
         return
     for flag, given_too in (
@@ -153,17 +159,11 @@ def command(
     resolved = resolve(given)
     resolved = Resolved(resolved.settings, (*notices, *resolved.notices))
     if print_systemd_unit:
-        from backstay.cli.commands.serve.dry_run import systemd_unit
-        from backstay.runtime.child_processes import program_of
-
         options = [f"--{name}={text}" for name, text in flags.items()]
         program = program_of(sys.argv, sys.executable)
         options = [*(backup.arguments if backup else ()), *(encryption.arguments if encryption else ()), *options]
         click.echo(systemd_unit(program, ["serve", *options], Path.cwd(), has_keys=encryption is not None), nl=False)
     elif dry_run:
-        from backstay.cli.commands.serve.dry_run import show_plan
-        from backstay.store.durable import check_store
-
         if backup is None:
             check_store(resolved.settings.data_directory, encryption.checked() if encryption else None)
         else:
@@ -183,11 +183,6 @@ def command(
 def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEncryption | None, greeting: str) -> None:
     gc.disable()  # imported modules and loaded data stay for ever, so garbage collection of them would waste time
     try:
-        from backstay.cli.commands.serve.log import http2_debugging, logging_to, still
-        from backstay.cli.commands.serve.process import prepare_process, serve
-        from backstay.resolve.servers import open_server
-        from backstay.server import event_loop
-
         prepare_process()
         settings = resolved.settings
         environment = invocation.current().environment

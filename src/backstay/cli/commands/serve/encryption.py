@@ -5,16 +5,14 @@ import logging
 import resource
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import retry
 from backstay.telemetry.log import fields
-
-if TYPE_CHECKING:  # these modules import `cryptography`, which takes time, and few stores are encrypted
-    from backstay.server.startup import OpenedServer
-    from backstay.store.durable import StoreOptions
+lazy from backstay.resolve.store_keys import is_readable_by_others, read_store_keys
+lazy from backstay.server.startup import OpenedServer
+lazy from backstay.store.durable import StoreOptions
 
 _PLUGIN_SECONDS, _RETRY_SECONDS = 60.0, 2.0
 
@@ -47,15 +45,10 @@ class StoreEncryption:
 
     def checked(self) -> StoreOptions:
         """The keys, for checking a store without opening it. Raises the errors of `read_store_keys`."""
-        from backstay.resolve.store_keys import read_store_keys
-        from backstay.store.durable import StoreOptions
-
         return StoreOptions(sealing=read_store_keys(self.file), given_up=self.given_up)
 
     async def change_keys(self, server: OpenedServer) -> None:
         """Read the file again, and make a running server use it. Raises `STORE_KEY_MISSING` and the errors of `read_store_keys`."""
-        from backstay.resolve.store_keys import read_store_keys
-
         # On another thread, because a KMS plugin may take seconds to answer.
         server.change_keys(await asyncio.to_thread(read_store_keys, self.file))
 
@@ -64,8 +57,6 @@ class StoreEncryption:
 
         Raises the errors of `read_store_keys`.
         """
-        from backstay.resolve.store_keys import is_readable_by_others
-
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 
         def check() -> StoreOptions:

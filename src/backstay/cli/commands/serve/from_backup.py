@@ -7,7 +7,6 @@ import logging
 import os
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.backups.restore.pin import kept_from_deletion
@@ -23,10 +22,9 @@ from backstay.server.settings import ServerSettings
 from backstay.snapshot.opened import open_store
 from backstay.telemetry import SilentProgress
 from backstay.telemetry.log import fields
-
-if TYPE_CHECKING:
-    from backstay.server.startup import OpenedServer
-    from backstay.store.durable import StoreOptions
+lazy from backstay.resolve.servers import open_backup, open_point_server
+lazy from backstay.server.startup import OpenedServer
+lazy from backstay.store.durable import StoreOptions
 
 _log = logging.getLogger(__name__)
 
@@ -67,8 +65,6 @@ class ServedBackup:
 
         Raises the errors of `open_backup`, `open_point_server` and of opening a repository.
         """
-        from backstay.resolve.servers import open_backup, open_point_server
-
         beside_log = Reporting(log_format=LogFormat.JSON, progress=ProgressMode.NEVER)
         found = find_repository(self.source, self.access)
         if found is None:

@@ -44,6 +44,7 @@ from backstay.snapshot.save.member_choice import ChosenMember, running_source
 from backstay.telemetry.details import tell_detail
 from backstay.text.plural import counted
 from backstay.text.values import compaction_text, hex_id, size_text
+lazy from backstay.snapshot.save.offline import save_stored
 
 _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 
@@ -164,8 +165,6 @@ def _save_stored(
         plan: dict[str, Plain] = {"file": str(target), "source": shown(source)}
         show(plan, form, lambda: pairs([("Would save", target), ("From", shown(source))]))
         return
-    from backstay.snapshot.save.offline import save_stored
-
     progress = reporting.watch()
     try:
         report = save_stored(

@@ -16,6 +16,9 @@ from backstay.snapshot.opened import Unpacking, open_store, refuse_living
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import last_resort, other_copy
 from backstay.snapshot.status import DIALECTS, NEWEST, Dialect, Status, damage_of, doubts_about, status_of
+lazy from backstay.cli.output import etcd_tables
+lazy from backstay.cli.output.json_yaml import etcd_json, yaml_text
+lazy from backstay.cli.output.terminal import terminal_text
 
 _SHOWN = 10
 HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION")
@@ -70,8 +73,6 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
             next_step=f"run `{suggest(OWN, 'backstay snapshot verify {}', file)}` for all findings, and {other_copy(file.name)}; "
             + last_resort(file),
         )
-    from backstay.cli.output.terminal import terminal_text
-
     dialect = DIALECTS[release]
     click.echo(terminal_text(rendered(status_of(inspection, dialect), dialect, output)))
     if inspection.contents.sealed_with and output not in (EtcdFormat.JSON, EtcdFormat.YAML):
@@ -85,14 +86,9 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
 
 def rendered(status: Status, dialect: Dialect, output: EtcdFormat) -> str:
     """`status` in one of etcd's formats."""
-    from backstay.cli.output import etcd_tables
-    from backstay.cli.output.json_yaml import etcd_json
-
     if output is EtcdFormat.JSON:
         return etcd_json(status.as_json())
     if output is EtcdFormat.YAML:
-        from backstay.cli.output.json_yaml import yaml_text
-
         return yaml_text(status.as_json())
     if output is EtcdFormat.FIELDS:
         return etcd_tables.fields(status.as_fields())

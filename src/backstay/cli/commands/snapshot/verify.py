@@ -23,6 +23,7 @@ from backstay.snapshot.opened.file_type import last_resort
 from backstay.snapshot.verify import Check, Level, Verification, verify
 from backstay.text.plural import counted
 from backstay.text.values import compaction_text, size_text
+lazy from backstay.cli.output.folder import show_verified
 
 LEVELS = {str(level): level for level in Level if level is not Level.NONE}
 
@@ -68,8 +69,6 @@ def command(
     For a repository, use `backstay verify`; to start a real etcd on the file, `backstay drill`.
     """
     if more or needs_choice(file):
-        from backstay.cli.output.folder import show_verified
-
         return show_verified(call, [file, *map(Path, more)], unpacking, LEVELS[level], etcd_version)
     return verify_file(call, file, unpacking, LEVELS[level], etcd_version)
 

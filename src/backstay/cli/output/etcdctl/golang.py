@@ -5,10 +5,9 @@ Pure. `text_of` converts bytes that are not UTF-8 to surrogates, and `bytes_of` 
 
 import base64
 import re
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:  # slow to import, and not needed to format simple values
-    from google.protobuf.message import Message
+lazy from google.protobuf.message import Message
 
 _ESCAPES = {
     "\a": "\\a", "\b": "\\b", "\f": "\\f", "\n": "\\n", "\r": "\\r", "\t": "\\t", "\v": "\\v", '"': '\\"', "\\": "\\\\",

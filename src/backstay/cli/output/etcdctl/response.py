@@ -16,6 +16,7 @@ from backstay.cli.output.json_yaml import etcd_json
 from backstay.etcd.pb import kv_pb2 as kv
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.text.values import hex_id
+lazy from backstay.cli.output.json_yaml import yaml_text
 
 Draw = Callable[[], str]
 NEWEST_STYLE = etcd_tables.TableStyle.BOX
@@ -47,8 +48,6 @@ class Printable:
         if data is None or form is EtcdFormat.PROTOBUF:
             return None
         if form is EtcdFormat.YAML:
-            from backstay.cli.output.json_yaml import yaml_text
-
             return yaml_text(data)
         return etcd_json(data)
 
