@@ -102,7 +102,7 @@ class Backup(Closing, Mapping[str, JsonObject]):
     def find(self, text: str) -> JsonObject:
         """The object for a key as people write it: `services/default/web` or `/registry/services/default/web`.
 
-        Raises `OBJECT_NOT_FOUND` with the keys that were tried.
+        Raises `ObjectNotFound` with the keys that were tried.
         """
         return _shown(self._objects.look_up(text))
 
@@ -111,7 +111,7 @@ class Backup(Closing, Mapping[str, JsonObject]):
     ) -> Iterator[KubernetesObject]:
         """The objects of a resource, sorted by key.
 
-        `resource` is a name that kubectl accepts: `pods`, `deploy`, `widgets.example.com`. Raises `RESOURCE_UNKNOWN`.
+        `resource` is a name that kubectl accepts: `pods`, `deploy`, `widgets.example.com`. Raises `ResourceUnknown`.
         """
         return self._held(self._objects.objects(self._choice(resource, namespace, name)))
 
@@ -198,7 +198,7 @@ def open_source(
     `live`. With `adopt_log`, every entry in the log of a data directory is applied, even if the log does not show that the entry
     was committed.
 
-    Raises `SOURCE_NOT_FOUND` and similar errors (`backstay.errors.BackstayError`, with `kind.code`).
+    Raises `SourceNotFound` and similar errors (`backstay.errors.BackstayError`, with `kind.code`).
     """
     now = SystemClock().now()
     require_zone(str(at), now, lambda time: f"at={time!r}")

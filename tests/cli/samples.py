@@ -26,9 +26,9 @@ def fail(how: str) -> None:
     """Go wrong in the way that `how` names."""
     match how:
         case "declared":
-            raise errors.TRAILER_MISMATCH.error("wrong hash", where="a.db", why="expected 1\ngot 2")
+            raise errors.TrailerMismatch("wrong hash", where="a.db", why="expected 1\ngot 2")
         case "credentials":
-            raise errors.CREDENTIALS_UNREADABLE.error("cannot read ca.crt")
+            raise errors.CredentialsUnreadable("cannot read ca.crt")
         case "contradiction":
             raise click.UsageError("--a and --b contradict each other")
         case "interrupt":

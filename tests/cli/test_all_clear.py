@@ -126,7 +126,7 @@ def refusing_to_delete(world: World, place: str) -> None:
 
     def refuse(store: LocalStore, name: str) -> None:
         if store.location.endswith(place):
-            raise errors.STORAGE_DENIED.error("access is denied")
+            raise errors.StorageDenied("access is denied")
         delete(store, name)
 
     world.patch.setattr(LocalStore, "delete", refuse)

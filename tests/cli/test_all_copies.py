@@ -204,7 +204,7 @@ def test_plain_files_on_a_share_that_is_not_mounted_count_as_away(site: Site) ->
 
 def test_a_repeated_hold_warns_until_the_storage_has_locked_it(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object) -> None:
-        raise errors.STORAGE_DENIED.error("this key may not lock")
+        raise errors.StorageDenied("this key may not lock")
 
     site.nights()
     config = site.hosts.config

@@ -184,7 +184,9 @@ def test_every_variable_of_backstay_is_known() -> None:
     for path in Path(backstay.__file__).parent.rglob("*.py"):
         used |= set(re.findall(r'"BACKSTAY_([A-Z_]*[A-Z])"', path.read_text(encoding="utf-8")))
     of_tests_and_alerts = {"ADDRESSES", "ALERT_STATE", "CLUSTER", "PEERS", "COMPLETE"}
-    assert not [name for name in used - of_tests_and_alerts if list(remarks({f"BACKSTAY_{name}": "x"}, errors.USAGE))]
+    assert not [
+        name for name in used - of_tests_and_alerts if list(remarks({f"BACKSTAY_{name}": "x"}, errors.Usage.kind))
+    ]
 
 
 @pytest.mark.extended

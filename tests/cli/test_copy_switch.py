@@ -277,7 +277,7 @@ def test_a_target_that_corrupts_what_it_stores_prevents_the_switch(
         return size
 
     monkeypatch.setattr(LocalStore, "put", faulty_put)
-    assert (switch(copies).status, location(copies)) == (errors.OBJECT_DAMAGED.exit_status, "near")
+    assert (switch(copies).status, location(copies)) == (errors.ObjectDamaged.kind.exit_status, "near")
 
 
 @pytest.mark.extended
@@ -319,7 +319,7 @@ def test_a_bad_sector_is_corruption_but_a_failing_storage_is_not(
         return pread(descriptor, *rest)
 
     monkeypatch.setattr(os, "pread", failing_pread)
-    expected = errors.STORAGE_FAILED.exit_status if is_whole_storage else WARNINGS
+    expected = errors.StorageFailed.kind.exit_status if is_whole_storage else WARNINGS
     assert (switch(copies).status, location(copies)) == (expected, result)
 
 
@@ -416,7 +416,7 @@ def test_the_location_in_an_untrusted_note_is_not_shown(copies: TwoCopies) -> No
 @pytest.mark.parametrize("may_delete", [True, False])
 def test_switching_back_removes_the_note(copies: TwoCopies, monkeypatch: pytest.MonkeyPatch, may_delete: bool) -> None:
     def denied(store: LocalStore, name: str) -> None:
-        raise errors.STORAGE_DENIED.error(f"cannot delete `{name}`")
+        raise errors.StorageDenied(f"cannot delete `{name}`")
 
     for target, former in (("new", "near"), ("near", "new"), ("new", "near")):
         with monkeypatch.context() as patch:
@@ -432,7 +432,7 @@ def test_switching_back_removes_the_note(copies: TwoCopies, monkeypatch: pytest.
 @pytest.mark.extended
 def test_a_read_only_source_does_not_prevent_the_switch(copies: TwoCopies, monkeypatch: pytest.MonkeyPatch) -> None:
     def denied(*_: object) -> None:
-        raise errors.STORAGE_DENIED.error("the file system is read-only")
+        raise errors.StorageDenied("the file system is read-only")
 
     monkeypatch.setattr(repository_switch, "put_forwarding", denied)
     said = switch(copies)

@@ -54,11 +54,11 @@ def test_a_cluster_out_of_space_takes_writes_again_and_none_is_touched_while_one
         monkeypatch.setattr(online, "CATCHING_UP_SECONDS", 0.0)
         with pytest.raises(BackstayError) as refused:  # it died while the first one was defragmented
             online.take_turn(options, round_of_three, round_of_three.turns[1], clock)
-        assert refused.value.kind is errors.DEFRAGMENT_REFUSED
+        assert isinstance(refused.value, errors.DefragmentRefused)
         running = f"--endpoints={cluster.members['one'].endpoint}"
-        assert run(["defragment", running], {}) == errors.DEFRAGMENT_REFUSED.exit_status
+        assert run(["defragment", running], {}) == errors.DefragmentRefused.kind.exit_status
         assert "two" in capsys.readouterr().err
-        assert run(["defragment", str(tmp_path / "one")], {}) == errors.DIRECTORY_IN_USE.exit_status
+        assert run(["defragment", str(tmp_path / "one")], {}) == errors.DirectoryInUse.kind.exit_status
     database = tmp_path / "one" / "member" / "snap" / "db"
     with open_file(database) as store:
         before = hash_kv_of(store, store.revision)

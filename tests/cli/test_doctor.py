@@ -155,7 +155,7 @@ def test_fix_sets_modes_after_it_was_agreed_to(host: Path, capsys: pytest.Captur
     assert doctor(host, "--only", "permissions") == 0
     assert doctor(host, "--only", "permissions", "--undo", "--yes") == 3
     assert data.stat().st_mode & 0o777 == 0o777
-    assert doctor(host, "--undo", "--yes") == errors.REPAIR_REFUSED.exit_status
+    assert doctor(host, "--undo", "--yes") == errors.RepairRefused.kind.exit_status
 
 
 def test_the_answer_begins_with_the_cause_and_ends_with_the_next_command(

@@ -241,8 +241,8 @@ def test_without_a_quorum_the_others_come_first(
     chosen = discover(host.root).chosen
     assert chosen is not None
     (own,) = members.ask(ConnectionOptions.of(chosen.client_urls[:1], chosen.credentials), SystemClock()).healths
-    late = errors.DEADLINE_EXCEEDED.error("no answer in time")
-    silent = EndpointHealth(options.endpoints[1], problem=errors.ENDPOINT_UNREACHABLE.error("no answer"))
+    late = errors.DeadlineExceeded("no answer in time")
+    silent = EndpointHealth(options.endpoints[1], problem=errors.EndpointUnreachable("no answer"))
     answers = LiveFacts((replace(own, problem=late), silent))
     said = diagnosed(host, monkeypatch, answers)
     assert said.cause == "quorum-lost"

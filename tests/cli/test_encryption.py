@@ -70,7 +70,7 @@ def test_a_store_is_encrypted_and_changes_its_key_while_clients_work(tmp_path: P
     with Etcd(data, flags={"encryption-config": str(file)}) as etcd, etcd.client() as client:
         assert client.kv.get(b"key-7").value == client.kv.get(b"last").value == MARKER
     assert not plain_values(data)
-    assert run(["serve", "--dry-run", "--data-dir", str(data)], {}) == errors.STORE_KEY_MISSING.exit_status
+    assert run(["serve", "--dry-run", "--data-dir", str(data)], {}) == errors.StoreKeyMissing.kind.exit_status
 
 
 def test_commands_show_the_values_of_an_encrypted_store_with_its_key_file(

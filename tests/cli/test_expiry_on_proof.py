@@ -261,7 +261,7 @@ def test_the_last_backup_before_a_loss_is_held_although_the_host_could_not_remem
     cli: RepositoryCli, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(*_: object) -> None:
-        raise errors.STATE_UNUSABLE.error("the disk is full")
+        raise errors.StateUnusable("the disk is full")
 
     remembered = back_up(cli, filled(20))
     monkeypatch.setattr(LastBackups, "begin", refuse)
@@ -273,7 +273,7 @@ def test_the_last_backup_before_a_loss_is_held_although_the_host_could_not_remem
 
 
 def without_room() -> AbstractContextManager[object]:
-    return mock.patch.object(LastBackups, "begin", side_effect=errors.TARGET_FULL.error("the rest is etcd's"))
+    return mock.patch.object(LastBackups, "begin", side_effect=errors.TargetFull("the rest is etcd's"))
 
 
 def test_a_loss_of_keys_that_no_fingerprint_has_is_noticed(cli: RepositoryCli) -> None:
@@ -299,7 +299,7 @@ def test_repair_does_not_end_with_0_if_the_storage_takes_no_files(
     cli: RepositoryCli, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(*_: object, **__: object) -> None:
-        raise errors.STORAGE_DENIED.error("the file system is read-only")
+        raise errors.StorageDenied("the file system is read-only")
 
     back_up(cli, filled(5))
     monkeypatch.setattr(LocalStore, "put", refuse)

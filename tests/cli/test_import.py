@@ -204,7 +204,7 @@ def test_one_of_two_concurrent_imports_stops_and_each_backup_is_stored_once(
     environment = {"BACKSTAY_STATE_DIR": str(cli.state), "TMPDIR": str(tmp_path)}
     with ThreadPoolExecutor(2) as pool:
         runs = [pool.submit(app.run, ["import", str(folder.directory), str(cli.place)], environment) for _ in range(2)]
-        assert sorted(each.result() for each in runs) == [0, errors.IMPORT_OVERTAKEN.exit_status]
+        assert sorted(each.result() for each in runs) == [0, errors.ImportOvertaken.kind.exit_status]
     capsys.readouterr()
     times = [each["time"] for each in cli.json("list", cli.place)]
     assert len(times) == len(set(times)) == 4
@@ -226,7 +226,7 @@ def test_an_import_that_begins_while_another_is_at_work_stores_nothing_twice(
         return back_up(*arguments)
 
     monkeypatch.setattr(importing, "back_up", interrupted)
-    assert cli.run("import", folder.directory, cli.place) == errors.IMPORT_OVERTAKEN.exit_status
+    assert cli.run("import", folder.directory, cli.place) == errors.ImportOvertaken.kind.exit_status
     times = [each["time"] for each in cli.json("list", cli.place)]
     assert len(times) == len(set(times)) == 4
 

@@ -50,7 +50,7 @@ def test_a_host_that_cannot_write_keeps_the_history_and_says_how_to_save_it(
     day.delete(SETTINGS, TODAY, SHOP)
     day.environment["BACKSTAY_STATE_DIR"] = str(tmp_path / "laptop")
     monkeypatch.setattr(Call, "confirm", mock.Mock(side_effect=KeyboardInterrupt))
-    day.restore("near -n shop --identity key", errors.INTERRUPTED.exit_status)
+    day.restore("near -n shop --identity key", errors.Interrupted.kind.exit_status)
     (revision,) = re.findall(r"as SOURCE, with --at (\d+)", day.said)
     day.run(command_in(next(said for said in day.said.splitlines() if "snapshot save" in said)))
     monkeypatch.setattr(Call, "confirm", lambda *_: day.compact())
@@ -64,7 +64,7 @@ def test_a_host_that_cannot_write_keeps_the_history_and_says_how_to_save_it(
 def test_a_rebuilt_cluster_does_not_become_the_latest_backup(day: Day) -> None:
     day.delete(ROOT, SETTINGS, TODAY, SHOP)
     put_all(day.etcd, made("Namespace", "kube-system", metadata={"uid": "other"}))
-    day.restore("near -n shop", errors.OTHER_CLUSTER.exit_status)
+    day.restore("near -n shop", errors.OtherCluster.kind.exit_status)
     assert not day.extra_backups
 
 

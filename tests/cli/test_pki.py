@@ -80,4 +80,4 @@ def test_a_server_accepts_clients_with_its_certificates(
         stranger = Credentials(str(etcd / "ca.crt"))
         with Client(ConnectionOptions.of([process.endpoint], stranger)) as ours, pytest.raises(BackstayError) as no:
             ours.maintenance.status()
-        assert no.value.kind is errors.ENDPOINT_TLS
+        assert isinstance(no.value, errors.EndpointTls)

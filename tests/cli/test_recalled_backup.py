@@ -81,7 +81,7 @@ def test_no_command_takes_a_deleted_revision(
     words = [word.format(place=cli.place) for word in command.split()]
     wanted = at.format(id=repo.catalogue().points[0].id, revision=DELETED)
     assert cli.run(*words, "-i", cli.key, "--at", wanted) == 5, cli.err
-    assert errors.POINT_NOT_FOUND.code in cli.err
+    assert errors.PointNotFound.kind.code in cli.err
 
 
 def test_its_readers_refuse_a_deleted_revision_whoever_has_chosen_it(repo: MaintainedRepository) -> None:

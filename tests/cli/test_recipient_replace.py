@@ -26,7 +26,7 @@ from tests.support.commands.repository_cli import files_in, forget_daily_keys
 
 pytestmark = pytest.mark.slow
 
-ROLLED_BACK = errors.REPOSITORY_ROLLED_BACK.exit_status
+ROLLED_BACK = errors.RepositoryRolledBack.kind.exit_status
 
 
 @pytest.fixture
@@ -52,7 +52,10 @@ def test_the_new_keys_open_all_backups_and_the_old_ones_open_and_grant_nothing(
     monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
     before = stored(copies)
     assert (copies.replace("--dry-run").status, copies.new_kit.exists(), stored(copies)) == (0, False, before)
-    assert copies.hosts.type("recipient", "replace", "--root-key", copies.kit).status == errors.INTERRUPTED.exit_status
+    assert (
+        copies.hosts.type("recipient", "replace", "--root-key", copies.kit).status
+        == errors.Interrupted.kind.exit_status
+    )
     assert (copies.new_kit.exists(), stored(copies)) == (False, before)
 
     said = copies.replace()
@@ -114,7 +117,7 @@ def test_the_old_kit_cannot_put_the_name_of_the_new_one_under_its_own_list(copie
         file.write_bytes(sign_document(forged, old))
         with pytest.raises(errors.SignatureWrong):
             copies.opened("near")
-        assert restore_on_a_bare_machine(copies, copies.new_kit) == errors.SIGNATURE_WRONG.exit_status
+        assert restore_on_a_bare_machine(copies, copies.new_kit) == errors.SignatureWrong.kind.exit_status
 
 
 def test_the_old_kit_cannot_add_a_document_or_change_the_description(copies: TwoCopies) -> None:
@@ -126,13 +129,13 @@ def test_the_old_kit_cannot_add_a_document_or_change_the_description(copies: Two
     following |= {"number": repository.trust.number + 1, "previous": sha256_text(last.read_bytes())}
     added = last.with_name(f"{repository.trust.number + 1:016d}")
     added.write_bytes(sign_document(following, old))
-    assert copies.hosts.type("backup", "near").status == errors.SIGNATURE_WRONG.exit_status
+    assert copies.hosts.type("backup", "near").status == errors.SignatureWrong.kind.exit_status
     added.unlink()
 
     description = copies.root / "near/backstay.json"
     description.unlink()
     description.write_bytes(encode_description(replace(repository.description, encryption=Encryption.PLAINTEXT), old))
-    assert copies.hosts.type("backup", "near").status == errors.SIGNATURE_WRONG.exit_status
+    assert copies.hosts.type("backup", "near").status == errors.SignatureWrong.kind.exit_status
 
     description.write_bytes(encode_description(replace(repository.description, root=(old.public, new.public)), old))
     last.unlink()
@@ -186,7 +189,7 @@ def test_a_copy_that_was_away_keeps_the_old_keys_until_the_command_is_repeated(c
 def test_the_old_kit_stays_valid_if_the_new_one_cannot_open_the_backups(copies: TwoCopies) -> None:
     copies.kit.write_text(read_kit_file(copies.kit).keys.root.as_text())
     for _ in ("with the host's key of today", "without it"):
-        assert copies.replace().status == errors.KEY_UNAVAILABLE.exit_status
+        assert copies.replace().status == errors.KeyUnavailable.kind.exit_status
         assert not copies.opened("near").trust.root
         forget_daily_keys(copies.root / "cp1")
     assert copies.replace("-i", copies.key).status == 0
@@ -240,7 +243,7 @@ def test_a_switch_to_an_earlier_copy_does_not_bring_the_old_keys_back(copies: Tw
 
 @pytest.mark.extended
 def test_keys_of_an_earlier_replacement_are_never_taken_for_new_ones(copies: TwoCopies) -> None:
-    exists = errors.TARGET_EXISTS.exit_status
+    exists = errors.TargetExists.kind.exit_status
     assert copies.replace("operator", "--keys", copies.safe).status == exists
     assert copies.replace("operator").status == 0
     assert not copies.opened("near").trust.root, "a repository whose kit was never replaced stays as it is"

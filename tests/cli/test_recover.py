@@ -185,7 +185,7 @@ def test_a_directory_on_which_etcd_waits_for_a_majority_is_freed_by_standing_by(
     with database.open("wb") as held:
         fcntl.flock(held, fcntl.LOCK_EX)
         status, said = refusal(node.root, capsys, "--from", node.data)
-    assert status == errors.DIRECTORY_IN_USE.exit_status
+    assert status == errors.DirectoryInUse.kind.exit_status
     assert "stop the control plane of this host with `sudo backstay recover --stand-by --for" in said
 
 

@@ -84,7 +84,7 @@ def test_an_answer_does_not_cover_data_that_has_returned_during_the_question(
 ) -> None:
     host.has_file("first.db", 2)
     monkeypatch.setattr(Call, "confirm", lambda *_: host.has_directory("crashed"))
-    assert host.run("recover") == errors.RECOVERY_OVERTAKEN.exit_status
+    assert host.run("recover") == errors.RecoveryOvertaken.kind.exit_status
     assert "no longer what the plan has shown" in host.err
     assert not host.plane.path("/var/lib/backstay/recover").exists()
 
@@ -99,7 +99,9 @@ def test_a_named_backup_is_taken_as_it_is_with_a_line_about_the_log(host: Host) 
     assert f"`sudo backstay recover --from {first} --roll-forward`" in plan["notices"][0]
     assert host.plan("--from", first, "--roll-forward")["revision_before"] == host.past.revisions["crashed"]
     other = host.has_file("filled.db", 1)
-    assert host.run("recover", "--plan", "--from", other, "--roll-forward") == errors.ROLL_FORWARD_UNPROVEN.exit_status
+    assert (
+        host.run("recover", "--plan", "--from", other, "--roll-forward") == errors.RollForwardUnproven.kind.exit_status
+    )
     assert "leave out --roll-forward" in host.err
 
 
@@ -112,7 +114,7 @@ def test_the_directory_of_another_etcd_is_no_source_even_while_that_is_down(host
     (units / "multi-user.target.wants/etcd-events.service").symlink_to("../etcd-events.service")
     flags = "--data-dir=/var/lib/etcd-events --listen-client-urls=http://127.0.0.1:1"
     (units / "etcd-events.service").write_text(f"[Service]\nExecStart=/usr/bin/etcd {flags}\n")
-    assert host.run("recover", "--plan", "--data-dir", host.data) == errors.SOURCE_NOT_FOUND.exit_status
+    assert host.run("recover", "--plan", "--data-dir", host.data) == errors.SourceNotFound.kind.exit_status
     assert host.plan("--data-dir", host.data, "--from", beside)["source"] == str(beside)
 
 
@@ -224,19 +226,19 @@ def test_a_directory_that_was_moved_aside_never_proves_that_nothing_is_lost(host
 @pytest.mark.parametrize("hours", [-5, 2, 30 * 24])
 def test_nobody_guesses_between_two_filled_clusters(host: Host, hours: int, monkeypatch: pytest.MonkeyPatch) -> None:
     last, filled = host.has_file("last.db", hours), host.has_file("filled.db", 1)
-    assert host.run("recover", "--plan") == errors.SOURCE_UNCLEAR.exit_status
+    assert host.run("recover", "--plan") == errors.SourceUnclear.kind.exit_status
     assert all(f"`sudo backstay recover --from {path}`" in host.err for path in (last, filled))
     assert f"{ORDERS + 10} keys; {ORDERS + 10} only here, or with another value" in host.err
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr("click.prompt", lambda *_, **__: 2)
     assert host.plan()["source"] == str(last)
-    assert host.run("recover", "--yes") == errors.SOURCE_UNCLEAR.exit_status
+    assert host.run("recover", "--yes") == errors.SourceUnclear.kind.exit_status
 
 
 def test_a_chosen_directory_does_not_lose_nothing_while_a_backup_has_other_data(host: Host) -> None:
     host.has_repository(with_key=False)
     host.has_directory("used")
-    assert host.run("recover", "--yes") == errors.SOURCE_UNCLEAR.exit_status
+    assert host.run("recover", "--yes") == errors.SourceUnclear.kind.exit_status
     plan = host.plan("--from", host.data)
     assert "has other data" in plan["why_incomplete"]
     assert plan["missing_keys"] == ORDERS + 10
@@ -338,7 +340,7 @@ def test_at_gives_exactly_that_state(host: Host) -> None:
 def test_a_key_is_asked_for_only_if_the_best_source_needs_it(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     host.has_repository(with_key=False)
     host.has_directory("crashed", is_damaged=True)
-    assert host.run("recover", "--plan") == errors.KEY_UNAVAILABLE.exit_status
+    assert host.run("recover", "--plan") == errors.KeyUnavailable.kind.exit_status
     assert "give operator.key or the recovery kit" in host.err
     with monkeypatch.context() as terminal:
         terminal.setattr("sys.stdin.isatty", lambda: True)
@@ -351,7 +353,7 @@ def test_a_key_is_asked_for_only_if_the_best_source_needs_it(host: Host, monkeyp
     assert plan["source"] == f"{packed} + the log of {host.data}"
     assert not plan["why_incomplete"]  # the fingerprints show that the backups have nothing more
     shutil.rmtree(host.place / "state")
-    assert host.run("recover", "--plan") == errors.KEY_UNAVAILABLE.exit_status
+    assert host.run("recover", "--plan") == errors.KeyUnavailable.kind.exit_status
     assert f"`sudo backstay recover --from {packed} --roll-forward`" in host.err
 
 

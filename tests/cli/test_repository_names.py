@@ -79,8 +79,8 @@ def test_a_named_source_is_compared_with_the_configured_state(
     say(capsys, "backup", "near", "--from", snapshot)
     shutil.rmtree(root / "place")
     (root / "older").rename(root / "place")
-    _, said = say(capsys, *words, "-o", "json", status=errors.REPOSITORY_ROLLED_BACK.exit_status)
-    assert errors.REPOSITORY_ROLLED_BACK.code in said
+    _, said = say(capsys, *words, "-o", "json", status=errors.RepositoryRolledBack.kind.exit_status)
+    assert errors.RepositoryRolledBack.kind.code in said
 
 
 def test_a_misspelt_name_is_answered_with_the_nearest(root: Path, capsys: pytest.CaptureFixture[str]) -> None:

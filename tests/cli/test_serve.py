@@ -133,7 +133,12 @@ def test_a_taken_port_is_named_and_no_data_directory_is_created(tmp_path: Path) 
     with listening() as port:
         url = f"http://127.0.0.1:{port}"
         said = refused(
-            ExitStatus.ERROR, errors.LISTENING_FAILED, "--data-dir", str(tmp_path / "data"), "--listen-client-urls", url
+            ExitStatus.ERROR,
+            errors.ListeningFailed.kind,
+            "--data-dir",
+            str(tmp_path / "data"),
+            "--listen-client-urls",
+            url,
         )
     assert str(port) in said
     assert not (tmp_path / "data").exists()
@@ -143,8 +148,8 @@ def test_a_directory_in_use_is_named_and_left_alone(tmp_path: Path) -> None:
     with Etcd(tmp_path / "data", in_process=True) as etcd:
         put(etcd, b"a", b"1")
         said = refused(
-            errors.DIRECTORY_IN_USE.exit_status,
-            errors.DIRECTORY_IN_USE,
+            errors.DirectoryInUse.kind.exit_status,
+            errors.DirectoryInUse.kind,
             f"--data-dir={tmp_path / 'data'}",
             "--listen-client-urls=http://127.0.0.1:0",
         )
@@ -156,16 +161,16 @@ def test_a_directory_in_use_is_named_and_left_alone(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "arguments, kind",
     [
-        (["--initial-cluster", "a=http://127.0.0.1:2380,b=http://127.0.0.1:3380"], errors.SEVERAL_MEMBERS_WANTED),
-        (["--initial-cluster-state", "existing"], errors.SEVERAL_MEMBERS_WANTED),
-        (["--wal-dir", "elsewhere"], errors.SETTING_UNSUPPORTED),
-        (["--discovery-srv", "example.com"], errors.SETTING_UNSUPPORTED),
-        (["--snapshot-count", "many"], errors.SETTING_INVALID),
-        (["--listen-client-urls", "https://127.0.0.1:0"], errors.SETTING_INVALID),
-        (["--config-file", "absent.yaml"], errors.SOURCE_NOT_FOUND),
-        (["--at-revision", "5"], errors.USAGE),
-        (["--nope"], errors.USAGE),
-        (["surplus"], errors.USAGE),
+        (["--initial-cluster", "a=http://127.0.0.1:2380,b=http://127.0.0.1:3380"], errors.SeveralMembersWanted.kind),
+        (["--initial-cluster-state", "existing"], errors.SeveralMembersWanted.kind),
+        (["--wal-dir", "elsewhere"], errors.SettingUnsupported.kind),
+        (["--discovery-srv", "example.com"], errors.SettingUnsupported.kind),
+        (["--snapshot-count", "many"], errors.SettingInvalid.kind),
+        (["--listen-client-urls", "https://127.0.0.1:0"], errors.SettingInvalid.kind),
+        (["--config-file", "absent.yaml"], errors.SourceNotFound.kind),
+        (["--at-revision", "5"], errors.Usage.kind),
+        (["--nope"], errors.Usage.kind),
+        (["surplus"], errors.Usage.kind),
     ],
 )
 def test_settings_that_cannot_be_served_are_refused(
@@ -179,7 +184,7 @@ def test_settings_that_cannot_be_served_are_refused(
 def test_a_file_system_that_cannot_be_written_is_an_error() -> None:
     refused(
         ExitStatus.KEY_OR_PERMISSION,
-        errors.TARGET_UNWRITABLE,
+        errors.TargetUnwritable.kind,
         "--data-dir=/sys/backstay-test",
         "--listen-client-urls=http://127.0.0.1:0",
     )
@@ -189,7 +194,7 @@ def test_a_mismatched_key_is_an_error_before_the_data_directory_is_created(tmp_p
     one, other = Certificates.make(tmp_path / "one"), Certificates.make(tmp_path / "other")
     refused(
         ExitStatus.KEY_OR_PERMISSION,
-        errors.SERVER_CERTIFICATE_UNUSABLE,
+        errors.ServerCertificateUnusable.kind,
         f"--data-dir={tmp_path / 'data'}",
         "--listen-client-urls=https://127.0.0.1:0",
         f"--cert-file={one.server_certificate}",
@@ -212,7 +217,7 @@ def test_a_damaged_database_is_named_with_the_place_and_left_alone(tmp_path: Pat
             file.write(b"\xde\xad" * 64)
     before = digests(tmp_path)
     url = "--listen-client-urls=http://127.0.0.1:0"
-    said = refused(ExitStatus.VERIFICATION_FAILED, errors.FORMAT_INVALID, f"{option}={tmp_path / 'data'}", url)
+    said = refused(ExitStatus.VERIFICATION_FAILED, errors.FormatInvalid.kind, f"{option}={tmp_path / 'data'}", url)
     assert ("member/snap/db" if option == "--data-dir" else str(tmp_path / "data")) in said
     assert "offset" in said
     assert digests(tmp_path) == before
@@ -220,7 +225,7 @@ def test_a_damaged_database_is_named_with_the_place_and_left_alone(tmp_path: Pat
 
 def test_a_flag_and_a_variable_for_one_setting_are_refused_as_in_etcd(tmp_path: Path) -> None:
     arguments = [f"--data-dir={tmp_path / 'data'}", "--name=a"]
-    refused(ExitStatus.USAGE, errors.SETTING_INVALID, *arguments, environment={"ETCD_NAME": "b"})
+    refused(ExitStatus.USAGE, errors.SettingInvalid.kind, *arguments, environment={"ETCD_NAME": "b"})
 
 
 def served_certificate(etcd: Etcd) -> bytes:
@@ -369,7 +374,7 @@ def serving_backup(source: Path, at_revision: str = "") -> Iterator[Etcd]:
         yield etcd
 
 
-@pytest.mark.parametrize("at, kind", [("7", errors.REVISION_FUTURE), ("2", errors.REVISION_COMPACTED)])
+@pytest.mark.parametrize("at, kind", [("7", errors.RevisionFuture.kind), ("2", errors.RevisionCompacted.kind)])
 def test_a_revision_that_the_backup_does_not_have_is_an_error(tmp_path: Path, at: str, kind: errors.ErrorKind) -> None:
     with Etcd(in_process=True) as etcd:
         with etcd.client() as client:
@@ -384,9 +389,9 @@ def test_a_revision_that_the_backup_does_not_have_is_an_error(tmp_path: Path, at
 def test_a_source_that_is_not_a_backup_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"nothing" * 9999)
     url = "--listen-client-urls=http://127.0.0.1:0"
-    refused(errors.FORMAT_INVALID.exit_status, errors.FORMAT_INVALID, f"--from={tmp_path / 'file'}", url)
-    refused(errors.SOURCE_UNKNOWN.exit_status, errors.SOURCE_UNKNOWN, f"--from={tmp_path}", url)
-    refused(errors.SOURCE_NOT_FOUND.exit_status, errors.SOURCE_NOT_FOUND, f"--from={tmp_path / 'absent'}", url)
+    refused(errors.FormatInvalid.kind.exit_status, errors.FormatInvalid.kind, f"--from={tmp_path / 'file'}", url)
+    refused(errors.SourceUnknown.kind.exit_status, errors.SourceUnknown.kind, f"--from={tmp_path}", url)
+    refused(errors.SourceNotFound.kind.exit_status, errors.SourceNotFound.kind, f"--from={tmp_path / 'absent'}", url)
 
 
 # --- what does not serve ---

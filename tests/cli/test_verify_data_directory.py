@@ -24,7 +24,7 @@ def test_a_missing_wal_is_named(command: str, tmp_path: Path, capsys: pytest.Cap
     data = golden.unpack("3.5.1/killed", tmp_path / "data")
     shutil.rmtree(data / "member/wal")
 
-    assert run([command, str(data)], {}) == errors.DIRECTORY_INCONSISTENT.exit_status
+    assert run([command, str(data)], {}) == errors.DirectoryInconsistent.kind.exit_status
     message = " ".join(capsys.readouterr().err.split())
     assert "has a database, but not its write-ahead log" in message
     assert "entry 0" not in message

@@ -186,7 +186,7 @@ def test_without_room_for_a_snapshot_the_watches_read_the_backlog(
     newest_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(*_: Any) -> None:
-        raise errors.TARGET_FULL.error("no room for the snapshot")
+        raise errors.TargetFull("no room for the snapshot")
 
     with started(newest_peer, tmp_path) as behind:
         behind.write(2200)
@@ -205,7 +205,7 @@ def test_a_snapshot_that_is_too_slow_for_one_reading_is_not_tried_again(
     def save_slowly(*arguments: object) -> None:
         attempts.append(arguments)
         is_abandoned.wait(60)
-        raise errors.STREAM_BROKEN.error("the client is closed")
+        raise errors.StreamBroken("the client is closed")
 
     def follow_until_deadline(follower: Follower, tail: Tail) -> None:
         follow(follower, tail)
@@ -278,7 +278,7 @@ def test_a_pause_that_repeats_at_one_revision_is_a_gap(
 
         def refusing(stream: Any) -> Any:
             if stream._start < unreadable:
-                raise errors.REQUEST_REFUSED.error("etcd refused the watch", why="the message is too large")
+                raise errors.RequestRefused("etcd refused the watch", why="the message is too large")
             yield from real(stream)
 
         monkeypatch.setattr(change_stream.ChangeStream, "__iter__", refusing)

@@ -177,7 +177,7 @@ def test_a_running_archive_follows_new_keys_and_ends_when_its_key_is_revoked(
         assert len(list((tmp_path / "near").glob("manifests/*/*"))) == 1, "no new backup was needed"
         writer = open_repository(LocalStore(tmp_path / "near"), ()).trust.writers[-1]
         assert run(["revoke", "near", writer.label, *kit], {}) == 0
-        assert process.wait(SECONDS) == errors.WRITER_REVOKED.exit_status
+        assert process.wait(SECONDS) == errors.WriterRevoked.kind.exit_status
 
 
 @pytest.mark.extended

@@ -136,7 +136,7 @@ def test_a_raised_revision_is_a_hole_and_a_new_backup(
     assert (value_at(repository, str(old[0])), value_at(repository, str(new[0]))) == (b"1", b"3")
     with pytest.raises(BackstayError) as raised:
         value_at(repository, str(old[-1] + 500))
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
 
 
 def test_a_compaction_while_the_archive_is_stopped_leaves_a_gap_with_both_ends(
@@ -247,7 +247,7 @@ def test_a_batch_that_cannot_be_replaced_is_a_problem_until_a_new_backup_has_its
             job, is_over, clock=SystemClock(), entropy=os.urandom, report=statuses.append, backed_up=needed.append,
             began=lambda _: None,
         )  # fmt: skip
-    assert {status.problem.kind for status in statuses if status.problem} == {errors.ARCHIVE_STOPPED}
+    assert {status.problem.kind for status in statuses if status.problem} == {errors.ArchiveStopped.kind}
     assert (len(needed), statuses[-1].problem) == (1, None)
     assert value_at(repository, str(revisions[0])) == b"1"
 
@@ -384,7 +384,7 @@ def test_more_than_the_spool_may_hold_is_one_hole(
     assert (value_at(repository, str(kept)), value_at(repository, str(new))) == (b"1", b"2")
     with pytest.raises(BackstayError) as raised:
         value_at(repository, str(lost[4]))
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
 
 
 def test_a_missing_leader_is_reported_until_one_is_elected(

@@ -380,7 +380,7 @@ def test_a_restart_of_etcd_sends_no_alert(
 ) -> None:
     write_keys(host, RIGHT, "aesgcm:two:b")
     away = (host.plane.manifests / "etcd.yaml").rename(host.place / "away")
-    with mock.patch("backstay.daemon.agent_run.read_cluster", side_effect=errors.ENDPOINT_UNREACHABLE.error("down")):
+    with mock.patch("backstay.daemon.agent_run.read_cluster", side_effect=errors.EndpointUnreachable("down")):
         assert host.run("run", "--once") == 12
         away.rename(host.plane.manifests / "etcd.yaml")
         assert run_later(host, monkeypatch, minutes=1) == 12

@@ -51,7 +51,7 @@ def test_keys_are_written_read_in_pages_and_compared(etcd: EtcdProcess) -> None:
         await client.kv.compact(last.header.revision)
         with pytest.raises(errors.BackstayError) as caught:
             await client.kv.get(b"kv/6", revision=last.header.revision - 1)
-        assert caught.value.kind is errors.REVISION_COMPACTED
+        assert isinstance(caught.value, errors.RevisionCompacted)
 
     run(etcd, scenario)
 
@@ -189,7 +189,7 @@ def test_users_log_in_and_a_token_that_died_with_the_server_is_renewed(etcd: Etc
         async with AsyncClient(wrong) as client:
             with pytest.raises(errors.BackstayError) as caught:
                 await client.kv.get(b"auth")
-        assert caught.value.kind is errors.AUTHENTICATION_FAILED
+        assert isinstance(caught.value, errors.AuthenticationFailed)
 
     asyncio.run(scenario())
 
@@ -202,7 +202,7 @@ def test_an_endpoint_that_is_down_is_passed_over(etcd: EtcdProcess) -> None:
         async with AsyncClient(ConnectionOptions.of([down])) as client:
             with pytest.raises(errors.BackstayError) as caught:
                 await client.kv.get(b"over")
-        assert caught.value.kind is errors.ENDPOINT_UNREACHABLE
+        assert isinstance(caught.value, errors.EndpointUnreachable)
 
     asyncio.run(scenario())
 

@@ -122,7 +122,7 @@ def test_leases_are_granted_renewed_and_revoked(client: Client) -> None:
     assert granted.lease_id in client.lease.leases()
     with pytest.raises(BackstayError, match="lease already exists") as refused:
         client.lease.grant(300, lease_id=granted.lease_id)
-    assert refused.value.kind is errors.REQUEST_REFUSED
+    assert isinstance(refused.value, errors.RequestRefused)
     client.lease.revoke(granted.lease_id)
     assert client.kv.get(b"lease/a") is None
     assert client.lease.keep_alive(granted.lease_id) == 0
@@ -168,14 +168,14 @@ def test_a_watch_below_the_compaction_reports_the_compact_revision(client: Clien
     client.kv.compact(newest, physical=True)
     with client.watch(b"compact/a", start_revision=first) as watcher, pytest.raises(WatchCompacted) as caught:
         next(watcher)
-    assert caught.value.kind is errors.REVISION_COMPACTED
+    assert isinstance(caught.value, errors.RevisionCompacted)
     assert (caught.value.compact_revision, caught.value.wanted) == (newest, first)
     with pytest.raises(BackstayError) as read:
         client.kv.get(b"compact/a", revision=first)
-    assert read.value.kind is errors.REVISION_COMPACTED
+    assert isinstance(read.value, errors.RevisionCompacted)
     with pytest.raises(BackstayError) as future:
         client.kv.get(b"compact/a", revision=newest + 1000)
-    assert future.value.kind is errors.REVISION_FUTURE
+    assert isinstance(future.value, errors.RevisionFuture)
 
 
 def test_status_and_hashes_are_those_of_etcdctl(etcd: EtcdProcess, client: Client) -> None:
@@ -216,7 +216,7 @@ def test_the_leader_stays_and_a_downgrade_is_only_asked_about(etcd: EtcdProcess,
     client.maintenance.move_leader(client.maintenance.status().header.member_id)
     with pytest.raises(BackstayError) as refused:
         client.maintenance.downgrade(DowngradeAction.VALIDATE, "2.0.0")
-    assert refused.value.kind is errors.REQUEST_REFUSED
+    assert isinstance(refused.value, errors.RequestRefused)
     if etcd.peer.release < (3, 5):
         assert "unknown method" in refused.value.why
 
@@ -238,7 +238,7 @@ def patiently[Changed](change: Callable[[], Changed]) -> Changed:
         try:
             return change()
         except BackstayError as problem:
-            if problem.kind is not errors.DEADLINE_EXCEEDED:
+            if not isinstance(problem, errors.DeadlineExceeded):
                 raise
     return change()
 
@@ -289,20 +289,20 @@ def test_users_roles_and_tokens(etcd: EtcdProcess, client: Client) -> None:
                 assert reader.kv.get(b"auth/a") is not None
                 with pytest.raises(BackstayError) as refused:
                     reader.kv.put(b"auth/a", b"2")
-                assert refused.value.kind is errors.PERMISSION_DENIED
+                assert isinstance(refused.value, errors.PermissionDenied)
                 assert all(health.is_healthy for health in check_health(reader.options))
                 # The password's change ends the reader's token; the client gets a new one only with the new password.
                 administrator.auth.change_password("reader", "again")
                 with pytest.raises(BackstayError) as ended:
                     reader.kv.get(b"auth/a")
-                assert ended.value.kind is errors.AUTHENTICATION_FAILED
+                assert isinstance(ended.value, errors.AuthenticationFailed)
             with pytest.raises(BackstayError) as anonymous:
                 client.kv.get(b"auth/a")
             assert "--user" in anonymous.value.next_step
             with Client(ConnectionOptions.of([etcd.endpoint], _user("root", "wrong"))) as wrong:
                 with pytest.raises(BackstayError) as failed:
                     wrong.kv.get(b"auth/a")
-                assert failed.value.kind is errors.AUTHENTICATION_FAILED
+                assert isinstance(failed.value, errors.AuthenticationFailed)
     finally:
         with Client(root) as administrator:
             administrator.auth.disable()
@@ -343,7 +343,7 @@ def test_reads_go_to_the_next_endpoint_and_writes_are_sent_once(newest_peer: Pee
         etcd.kill()
         with pytest.raises(BackstayError) as caught:
             client.kv.get(b"a")
-        assert caught.value.kind in (errors.ENDPOINT_UNREACHABLE, errors.NO_HEALTHY_ENDPOINT)
+        assert isinstance(caught.value, errors.EndpointUnreachable | errors.NoHealthyEndpoint)
         assert f"127.0.0.1:{nobody}" in str(caught.value)
 
 

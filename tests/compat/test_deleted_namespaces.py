@@ -287,7 +287,7 @@ def test_a_host_waits_for_the_claim_of_another_and_steps_in_if_that_has_failed(
     hosts: TimerHosts, cluster: Namespaces
 ) -> None:
     def refuse(*_: object, **__: object) -> None:
-        raise errors.STORAGE_FULL.error("it is full")
+        raise errors.StorageFull("it is full")
 
     set_up(hosts, cluster, names=THREE[:2])
     hosts.wait(hours=1 if hosts.now().hour == 23 else 0)  # claims begin anew at midnight

@@ -62,7 +62,7 @@ def test_nothing_of_a_drill_stays_behind(snapshot: Path, tmp_path: Path) -> None
     snapshot.write_bytes(golden.damaged("05-flip-in-value"))
     with pytest.raises(BackstayError) as refused:
         drill(DrillOptions(snapshot, None, scratch), disk=LocalDisk(), clock=SystemClock(), progress=SilentProgress())
-    assert refused.value.kind is errors.TRAILER_MISMATCH
+    assert isinstance(refused.value, errors.TrailerMismatch)
     assert list(scratch.iterdir()) == []
 
 
@@ -76,21 +76,21 @@ def test_a_server_that_cannot_start_is_an_error_with_its_words(snapshot: Path, t
     assert program is not None
     with pytest.raises(BackstayError) as refused:
         rehearse(snapshot, program)
-    assert refused.value.kind is errors.ETCD_DOES_NOT_START
+    assert isinstance(refused.value, errors.EtcdDoesNotStart)
     assert "panic: no" in refused.value.why
 
 
 @pytest.mark.parametrize(
     ("ending", "kind"),
     [
-        ("exit 0", errors.DRILL_ABORTED),
-        ("kill -TERM $$", errors.DRILL_ABORTED),
-        ("echo 'runtime: failed to create new OS thread'; exit 2", errors.DRILL_ABORTED),
-        ("""echo '{"level":"fatal","error":"write wal: no space left on device"}'; exit 1""", errors.DRILL_ABORTED),
-        ("echo 'panic: open db: too many open files'; exit 2", errors.DRILL_ABORTED),
-        ("echo 'fatal error: runtime: out of memory'; exit 2", errors.MEMORY_EXHAUSTED),
-        ("""echo '{"level":"panic","error":"mmap: cannot allocate memory"}'; exit 2""", errors.MEMORY_EXHAUSTED),
-        ("""echo '{"level":"fatal","msg":"failed to recover v3 backend"}'; exit 1""", errors.ETCD_DOES_NOT_START),
+        ("exit 0", errors.DrillAborted.kind),
+        ("kill -TERM $$", errors.DrillAborted.kind),
+        ("echo 'runtime: failed to create new OS thread'; exit 2", errors.DrillAborted.kind),
+        ("""echo '{"level":"fatal","error":"write wal: no space left on device"}'; exit 1""", errors.DrillAborted.kind),
+        ("echo 'panic: open db: too many open files'; exit 2", errors.DrillAborted.kind),
+        ("echo 'fatal error: runtime: out of memory'; exit 2", errors.MemoryExhausted.kind),
+        ("""echo '{"level":"panic","error":"mmap: cannot allocate memory"}'; exit 2""", errors.MemoryExhausted.kind),
+        ("""echo '{"level":"fatal","msg":"failed to recover v3 backend"}'; exit 1""", errors.EtcdDoesNotStart.kind),
     ],
 )
 def test_only_a_refusal_of_the_data_judges_it(
@@ -109,4 +109,4 @@ def test_only_a_refusal_of_the_data_judges_it(
 def test_a_program_that_is_not_etcd_is_refused() -> None:
     with pytest.raises(BackstayError) as refused:
         find_etcd(Path("/bin/true"), "")
-    assert refused.value.kind is errors.ETCD_PROGRAM_MISSING
+    assert isinstance(refused.value, errors.EtcdProgramMissing)

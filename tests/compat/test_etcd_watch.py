@@ -88,7 +88,7 @@ def test_neither_a_defect_of_the_watch_nor_its_unsent_alert_fails_the_run(host: 
 def test_a_full_state_directory_does_not_repeat_the_alert_with_each_run(host: ProtectedHost) -> None:
     def refuse_state(disk: Disk, path: Path, data: bytes, *, mode: int) -> None:
         if path.is_relative_to(host.place / "state"):
-            raise errors.TARGET_FULL.error("no space left on device")
+            raise errors.TargetFull("no space left on device")
         rewrite(disk, path, data, mode=mode)
 
     with with_little_room(), mock.patch("backstay.durable.notes.rewrite", refuse_state):
@@ -135,7 +135,7 @@ def test_status_shows_an_undelivered_alert_until_a_message_arrives(host: Protect
 
 @pytest.mark.extended
 def test_two_looks_that_miss_their_deadline_send_an_alert(host: ProtectedHost) -> None:
-    with mock.patch(GATHER, side_effect=errors.COPY_LATE.error("no answer")):
+    with mock.patch(GATHER, side_effect=errors.CopyLate("no answer")):
         assert ["[checks-unfinished]" in alerts_of_run(host) for _ in range(3)] == [False, True, False]
     assert "no longer reports" in alerts_of_run(host)
 

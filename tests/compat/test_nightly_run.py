@@ -157,7 +157,7 @@ def test_a_flipped_byte_fails_the_drill_of_its_copy_alone(
 
 def test_a_backup_is_verified_even_if_its_drill_cannot_begin(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object, **__: object) -> None:
-        raise errors.TARGET_FULL.error("no room for the drill")
+        raise errors.TargetFull("no room for the drill")
 
     monkeypatch.setattr("backstay.backups.restore.drill.require_room", refuse)
     assert [copy["verified"] for copy in host.night(status=3).values()] == [1, 1]

@@ -170,7 +170,7 @@ def test_a_backup_without_history_opens_in_every_release_at_its_own_revision(
         assert {each.key: each.value for each in found.items} == cluster.live()
         with pytest.raises(BackstayError) as raised:
             client.kv.range(b"\0", range_end=b"\0", revision=Revision(cluster.revision - 1))
-        assert raised.value.kind is errors.REVISION_COMPACTED
+        assert isinstance(raised.value, errors.RevisionCompacted)
         if rule_of(etcd_peer.version).answers_at_compact_revision:
             assert client.maintenance.hash_kv(Revision(cluster.revision)).hash == made.rebuilt.hash_kv
         assert client.kv.put(b"goes on", b"1").header.revision == cluster.revision + 1
@@ -180,7 +180,7 @@ def test_a_backup_without_history_opens_in_every_release_at_its_own_revision(
 def test_a_revision_that_is_not_held_is_refused(repo: SampleRepository, revision: int, tmp_path: Path) -> None:
     with pytest.raises(BackstayError) as raised:
         restored(repo, tmp_path / "target", revision=revision)
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
     assert not (tmp_path / "target").exists()
 
 

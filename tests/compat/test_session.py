@@ -148,7 +148,7 @@ def test_a_lease_that_ends_ends_the_session_and_the_waiting(client: Client, tmp_
             waiting(client, b"lost/", 2)
             client.lease.revoke(losing.lease_id)
         thread.join(SECONDS)
-    assert [failure.kind for failure in failures] == [errors.SESSION_ENDED]
+    assert [failure.kind for failure in failures] == [errors.SessionEnded.kind]
 
 
 def lock_command(etcd: EtcdProcess, whose: str, *words: str) -> subprocess.Popen[str]:

@@ -132,7 +132,7 @@ def test_every_command_refuses_a_destination_whose_disk_is_not_mounted(tmp_path:
             (tmp_path / name).mkdir()
         host.replace_file("/etc/fstab", f"server:/backups {tmp_path}/nas nfs defaults 0 0\n")
         for line in ("snapshot save nas/", "copy near nas", "snapshot rotate nas --keep 1d --copy-to other"):
-            assert "is not mounted" in host.say(line, errors.STORAGE_ABSENT.exit_status, SAVE_FAILED)
+            assert "is not mounted" in host.say(line, errors.StorageAbsent.kind.exit_status, SAVE_FAILED)
         assert not any((tmp_path / "nas").iterdir()) and any((tmp_path / "other").iterdir())
 
         mount("-t", "tmpfs", "none", tmp_path / "other")

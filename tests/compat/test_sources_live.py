@@ -52,7 +52,7 @@ def test_more_keys_than_fit_a_page_are_of_one_revision(etcd: EtcdProcess) -> Non
             assert source.compact_revision == last.header.revision
             with pytest.raises(errors.BackstayError) as caught:
                 list(source.keys(Selection.parse(""), Revision(last.header.revision - 1)))
-            assert caught.value.kind is errors.REVISION_COMPACTED
+            assert isinstance(caught.value, errors.RevisionCompacted)
 
 
 def test_a_reading_of_the_history_has_no_thread_that_its_end_must_wait_for(etcd: EtcdProcess) -> None:

@@ -159,33 +159,33 @@ def refused_call(endpoint: str, credentials: Credentials) -> None:
 
 
 CASES: dict[str, tuple[list[str], ErrorKind, str, int]] = {
-    "no client certificate": (["--cacert", "{ca}"], errors.ENDPOINT_TLS, "seems to require a client certificate", 5),
+    "no client certificate": (["--cacert", "{ca}"], errors.EndpointTls.kind, "seems to require a client certificate", 5),
     "wrong CA": (
         ["--cacert", "{other_ca}", "--cert", "{client}", "--key", "{client_key}"],
-        errors.ENDPOINT_TLS, "is not signed by the CA in", 5,
+        errors.EndpointTls.kind, "is not signed by the CA in", 5,
     ),
-    "no CA": (["--cert", "{client}", "--key", "{client_key}"], errors.ENDPOINT_TLS, "signed by a CA of this machine", 5),
+    "no CA": (["--cert", "{client}", "--key", "{client_key}"], errors.EndpointTls.kind, "signed by a CA of this machine", 5),
     "stranger": (
         ["--cacert", "{ca}", "--cert", "{stranger}", "--key", "{stranger_key}"],
-        errors.ENDPOINT_TLS, "rejected the client certificate", 5,
+        errors.EndpointTls.kind, "rejected the client certificate", 5,
     ),
     "expired": (
         ["--cacert", "{ca}", "--cert", "{expired}", "--key", "{expired_key}"],
-        errors.CREDENTIALS_INVALID, "has expired", 128,
+        errors.CredentialsInvalid.kind, "has expired", 128,
     ),
     "key of another": (
         ["--cacert", "{ca}", "--cert", "{client}", "--key", "{server_key}"],
-        errors.CREDENTIALS_INVALID, "is not the key of the certificate", 128,
+        errors.CredentialsInvalid.kind, "is not the key of the certificate", 128,
     ),
     "missing file": (
         ["--cacert", "{absent}", "--cert", "{client}", "--key", "{client_key}"],
-        errors.CREDENTIALS_UNREADABLE, "No such file", 128,
+        errors.CredentialsUnreadable.kind, "No such file", 128,
     ),
-    "empty file": (["--cacert", "{empty}"], errors.CREDENTIALS_INVALID, "the file is empty", 128),
-    "no certificate in it": (["--cacert", "{text}"], errors.CREDENTIALS_INVALID, "certificate (Unable to load PEM file)", 128),
+    "empty file": (["--cacert", "{empty}"], errors.CredentialsInvalid.kind, "the file is empty", 128),
+    "no certificate in it": (["--cacert", "{text}"], errors.CredentialsInvalid.kind, "certificate (Unable to load PEM file)", 128),
     "swapped": (
         ["--cacert", "{ca}", "--cert", "{client_key}", "--key", "{client}"],
-        errors.CREDENTIALS_INVALID, "it contains no PEM certificate", 128,
+        errors.CredentialsInvalid.kind, "it contains no PEM certificate", 128,
     ),
 }  # fmt: skip
 
@@ -202,7 +202,7 @@ def test_bad_certificates_are_one_clear_error(
 def test_plain_text_against_tls_says_https(
     mutual: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    err = saving_fails(f"http://{mutual.address}", [], errors.ENDPOINT_TLS, "uses TLS, but", 5, tmp_path, capsys)
+    err = saving_fails(f"http://{mutual.address}", [], errors.EndpointTls.kind, "uses TLS, but", 5, tmp_path, capsys)
     assert f"https://{mutual.address}" in err
 
 
@@ -211,7 +211,9 @@ def test_tls_against_plain_text_says_http(
 ) -> None:
     """etcd closes the connection at a TLS handshake without an alert, which looks like a refused client certificate."""
     flags = ["--cacert", files.ca]
-    err = saving_fails(f"https://{plain.address}", flags, errors.ENDPOINT_TLS, "does not use TLS", 5, tmp_path, capsys)
+    err = saving_fails(
+        f"https://{plain.address}", flags, errors.EndpointTls.kind, "does not use TLS", 5, tmp_path, capsys
+    )
     assert f"http://{plain.address}" in err
 
 
@@ -222,7 +224,7 @@ def test_a_certificate_for_another_name_is_named(
     place = tmp_path / "saves"
     place.mkdir()
     flags = ["--cacert", files.ca]
-    saving_fails(etcd.endpoint, flags, errors.ENDPOINT_TLS, "is for another name", 5, place, capsys)
+    saving_fails(etcd.endpoint, flags, errors.EndpointTls.kind, "is for another name", 5, place, capsys)
 
 
 @pytest.fixture(scope="module")
@@ -250,11 +252,11 @@ def test_root_may_save(guarded: EtcdProcess, tmp_path: Path, capsys: pytest.Capt
 @pytest.mark.parametrize(
     ("flags", "kind", "words"),
     [
-        (["--user", "root:wrong"], errors.AUTHENTICATION_FAILED, "authentication failed"),
-        (["--user", "nobody", "--password", "x"], errors.AUTHENTICATION_FAILED, "authentication failed"),
-        (["--user", "reader:read"], errors.PERMISSION_DENIED, "role root"),
-        ([], errors.AUTHENTICATION_FAILED, "give --user and --password"),
-        (["--auth-jwt-token", "nonsense"], errors.AUTHENTICATION_FAILED, "invalid auth token"),
+        (["--user", "root:wrong"], errors.AuthenticationFailed.kind, "authentication failed"),
+        (["--user", "nobody", "--password", "x"], errors.AuthenticationFailed.kind, "authentication failed"),
+        (["--user", "reader:read"], errors.PermissionDenied.kind, "role root"),
+        ([], errors.AuthenticationFailed.kind, "give --user and --password"),
+        (["--auth-jwt-token", "nonsense"], errors.AuthenticationFailed.kind, "invalid auth token"),
     ],
 )
 def test_wrong_users_are_one_clear_error(

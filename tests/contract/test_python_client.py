@@ -100,7 +100,7 @@ def a_lock_excludes(etcd: Etcd) -> None:
     with etcd.lock("job") as lock:
         with pytest.raises(BackstayError) as raised, etcd.lock("job", wait=0.2):
             pass
-        assert raised.value.kind is errors.DEADLINE_EXCEEDED
+        assert isinstance(raised.value, errors.DeadlineExceeded)
         assert etcd.transact(when=[lock.is_held()], then=[put("written", "yes")])
         order: list[str] = []
 
@@ -129,7 +129,7 @@ async def async_locks_exclude_the_others(address: str, etcd: Etcd) -> None:
             await other.delete(max(queue, key=lambda name: queue[name].created))
         with pytest.raises(BackstayError) as raised:
             await waiting
-        assert raised.value.kind is errors.SESSION_ENDED
+        assert isinstance(raised.value, errors.SessionEnded)
         async with other.lock("job", wait=10) as lock:
             assert await other.transact(when=[lock.is_held(), key("new").is_missing()], then=[put("new", "1")])
         assert await other.get(prefix="job/") == {}

@@ -153,8 +153,8 @@ def revisions_are_told_and_kept_to(case: Case) -> None:
     assert source.revision == expected["revision"]
     assert source.compact_revision == compact_revision
     for at, kind in (
-        (Revision(compact_revision - 1), errors.REVISION_COMPACTED),
-        (Revision(expected["revision"] + 1), errors.REVISION_FUTURE),
+        (Revision(compact_revision - 1), errors.RevisionCompacted.kind),
+        (Revision(expected["revision"] + 1), errors.RevisionFuture.kind),
     ):
         for read in (
             lambda at=at: list(source.keys(ALL, at)),

@@ -87,14 +87,14 @@ def what_is_read(small: SmallRepository, store: MemoryStore) -> frozenset[tuple[
 
 
 DECLARED = (
-    errors.OBJECT_DAMAGED,
-    errors.OBJECT_MISSING,
-    errors.SIGNATURE_WRONG,
-    errors.CHAIN_BROKEN,
-    errors.REPOSITORY_NEWER,
-    errors.REPOSITORY_MISSING,
-    errors.KEY_UNAVAILABLE,
-    errors.POINT_UNPROVEN,
+    errors.ObjectDamaged.kind,
+    errors.ObjectMissing.kind,
+    errors.SignatureWrong.kind,
+    errors.ChainBroken.kind,
+    errors.RepositoryNewer.kind,
+    errors.RepositoryMissing.kind,
+    errors.KeyUnavailable.kind,
+    errors.PointUnproven.kind,
 )
 
 
@@ -227,7 +227,7 @@ def test_an_older_reader_refuses_what_it_does_not_know() -> None:
     assert set(fields) - FIELDS_OF_BACKUPS == {"change", "features"}
     repo.store.put(expiry.where, sign_document(fields | {"kind": "transmogrify"}, repo.writer), create_only=False)
     (damage,) = read_catalogue(repo.repository()).damage
-    assert damage.kind is errors.REPOSITORY_NEWER
+    assert isinstance(damage, errors.RepositoryNewer)
     assert "transmogrify" in str(damage)
 
 

@@ -121,7 +121,7 @@ def test_a_lost_answer_is_not_a_second_point(after: bool) -> None:
         store = copied(repo.store)
 
         def broken_off() -> BaseException:
-            return errors.STORAGE_BROKEN_OFF.error("the connection is gone")
+            return errors.StorageBrokenOff("the connection is gone")
 
         failing = InterruptedStore(store, at, broken_off, after=after)
         patient = RetryingStore(
@@ -146,7 +146,7 @@ def test_two_writers_at_once_get_a_number_each_and_need_nothing_of_each_other() 
 
         def other(store: MemoryStore = store, at: int = at) -> BaseException:
             repo.commit(cluster, store=store, seed=500 + at)
-            return errors.STORAGE_BUSY.error("wait")
+            return errors.StorageBusy("wait")
 
         slow = RetryingStore(
             Interleaved(store, at, other, after=False),  # type: ignore[arg-type]
@@ -165,7 +165,7 @@ def test_a_writer_that_loses_every_race_fails_and_leaves_no_backup() -> None:
     class Hurried(MemoryStore):
         def put(self, name: str, content: Any, *, create_only: bool = True) -> int:
             if name.startswith("manifests/"):
-                raise errors.BLOB_EXISTS.error(f"`{name}` exists")
+                raise errors.BlobExists(f"`{name}` exists")
             return super().put(name, content, create_only=create_only)
 
     hurried = Hurried()
@@ -174,7 +174,7 @@ def test_a_writer_that_loses_every_race_fails_and_leaves_no_backup() -> None:
     with pytest.raises(BackstayError) as raised:
         repo.commit(cluster, store=hurried)
     # The name that is always taken has nothing under it: such a store is broken, and says so or loses.
-    assert raised.value.kind in (errors.COMMIT_LOST, errors.BLOB_NOT_FOUND)
+    assert isinstance(raised.value, errors.CommitLost | errors.BlobNotFound)
     assert assert_every_listed_point_is_rebuilt(repo, hurried) == 1
 
 

@@ -284,14 +284,14 @@ def test_stale_listings_delete_nothing_that_a_point_needs(seed: int) -> None:
 
 
 REFUSALS = (
-    errors.RETENTION_CHANGED,
-    errors.LEASE_HELD,
-    errors.LEASE_LOST,
-    errors.CHAIN_BROKEN,
-    errors.COMMIT_LOST,
-    errors.OBJECT_MISSING,
-    errors.REPOSITORY_ROLLED_BACK,
-    errors.POINT_NOT_EXPIRED,
+    errors.RetentionChanged.kind,
+    errors.LeaseHeld.kind,
+    errors.LeaseLost.kind,
+    errors.ChainBroken.kind,
+    errors.CommitLost.kind,
+    errors.ObjectMissing.kind,
+    errors.RepositoryRolledBack.kind,
+    errors.PointNotExpired.kind,
 )
 
 

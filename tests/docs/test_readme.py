@@ -146,7 +146,7 @@ def test_on_day_30_only_an_older_backup_asks_for_the_key(
         assert step("restore") == 0, host.said
         (root / "srv/saved.db").unlink()
         assert (
-            host.type("restore", "--at", "yesterday") == errors.KEY_UNAVAILABLE.exit_status
+            host.type("restore", "--at", "yesterday") == errors.KeyUnavailable.kind.exit_status
             and "operator.key" in host.said
         )
         assert re.search(r"Error: the backup of \d+ \w+ .* needs a secret key", host.said)

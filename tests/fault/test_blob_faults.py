@@ -26,10 +26,10 @@ class FlakyStore(MemoryStore):
         self.failures = failures
         self.after = after
 
-    def stumble(self, kind: errors.ErrorKind = errors.STORAGE_UNREACHABLE) -> None:
+    def stumble(self, kind: errors.ErrorKind = errors.StorageUnreachable.kind) -> None:
         if self.failures > 0:
             self.failures -= 1
-            raise kind.error("cannot reach it", where=self.location, why="connection refused")
+            raise errors.error_class(kind.code)("cannot reach it", where=self.location, why="connection refused")
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         if not self.after:
@@ -42,7 +42,7 @@ class FlakyStore(MemoryStore):
         for chunk in super().get(name, offset=offset, length=length):
             if self.failures > 0:
                 yield chunk[:1000]
-                self.stumble(errors.STORAGE_BROKEN_OFF)
+                self.stumble(errors.StorageBrokenOff.kind)
             yield chunk
 
 
@@ -150,7 +150,7 @@ def test_exhausted_retries_report_all_attempts() -> None:
     clock = SteppingClock()
     with pytest.raises(errors.StorageUnreachable) as caught:
         patient(FlakyStore(99), clock, attempts=4).put("one", b"x")
-    assert caught.value.kind is errors.STORAGE_UNREACHABLE
+    assert isinstance(caught.value, errors.StorageUnreachable)
     attempts = [line.split(": ") for line in caught.value.details.splitlines()]
     assert [attempt[1] for attempt in attempts] == ["storage-unreachable"] * 4
     seconds = [float(attempt[0].removesuffix(" s")) for attempt in attempts]
@@ -184,7 +184,7 @@ def test_a_create_whose_answer_was_lost_is_recognised_as_done() -> None:
 
 def test_a_create_that_lost_to_somebody_else_is_not_taken_for_done() -> None:
     class OthersAreFaster(FlakyStore):
-        def stumble(self, kind: errors.ErrorKind = errors.STORAGE_UNREACHABLE) -> None:
+        def stumble(self, kind: errors.ErrorKind = errors.StorageUnreachable.kind) -> None:
             if self.failures:
                 MemoryStore.put(self, "one", b"somebody else's")
             super().stumble(kind)

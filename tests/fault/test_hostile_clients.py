@@ -452,7 +452,7 @@ def test_an_address_that_is_taken_is_an_error_with_the_systems_reason(kind: str,
             with pytest.raises(BackstayError) as caught:
                 async with serving(listeners=[Listener("127.0.0.1", 0), listener]):
                     pass
-            assert caught.value.kind is errors.LISTENING_FAILED
+            assert isinstance(caught.value, errors.ListeningFailed)
             assert caught.value.why == "Address already in use"
             assert caught.value.where == listener.where
 
@@ -465,7 +465,7 @@ def test_a_host_that_is_not_here_is_an_error() -> None:
             with pytest.raises(BackstayError) as caught:
                 async with serving(listeners=[Listener(host, 0)]):
                     pass
-            assert caught.value.kind is errors.LISTENING_FAILED
+            assert isinstance(caught.value, errors.ListeningFailed)
 
     on_a_loop(story)
 

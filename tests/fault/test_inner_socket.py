@@ -21,7 +21,7 @@ def test_a_grpc_server_that_ends_by_itself_ends_the_wait() -> None:
             await inner.stop(0)
             with pytest.raises(BackstayError) as caught:
                 await served.server.wait()
-            assert caught.value.kind is errors.STORE_DEFECT
+            assert isinstance(caught.value, errors.StoreDefect)
 
     on_a_loop(story)
 
@@ -63,7 +63,7 @@ def test_no_place_for_the_inner_socket_is_an_error(monkeypatch: pytest.MonkeyPat
         with pytest.raises(BackstayError) as caught:
             async with serving(native=False):
                 pass
-        assert caught.value.kind is errors.LISTENING_FAILED
+        assert isinstance(caught.value, errors.ListeningFailed)
 
     on_a_loop(story)
 

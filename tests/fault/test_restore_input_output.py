@@ -23,7 +23,11 @@ SHAPES: dict[str, Restoring] = {
     ),
     "all members": lambda source, place, disk: restore_all(source, place / "all", TWO, disk=disk),
 }
-KINDS = {errno.ENOSPC: errors.TARGET_FULL, errno.EIO: errors.INPUT_OUTPUT, errno.EROFS: errors.TARGET_UNWRITABLE}
+KINDS = {
+    errno.ENOSPC: errors.TargetFull.kind,
+    errno.EIO: errors.InputOutput.kind,
+    errno.EROFS: errors.TargetUnwritable.kind,
+}
 
 
 @pytest.mark.extended(after=2)
@@ -56,7 +60,7 @@ def test_a_failed_directory_sync_is_an_error_and_the_target_is_complete(shape: s
     SHAPES[shape](source, tmp_path / "whole", counting)
     with pytest.raises(BackstayError) as caught:
         SHAPES[shape](source, tmp_path / "flushed", FailingDisk(counting.steps, errno.EIO))
-    assert caught.value.kind is errors.INPUT_OUTPUT
+    assert isinstance(caught.value, errors.InputOutput)
     assert contents(tmp_path / "flushed") == contents(tmp_path / "whole")
 
 

@@ -20,7 +20,11 @@ from tests.support.backups.sample_repository import SampleRepository, small_hist
 from tests.support.etcd.restores import one_directory
 from tests.support.faults.faulty_disk import CountingDisk, FailingDisk
 
-KINDS = {errno.ENOSPC: errors.TARGET_FULL, errno.EIO: errors.INPUT_OUTPUT, errno.EROFS: errors.TARGET_UNWRITABLE}
+KINDS = {
+    errno.ENOSPC: errors.TargetFull.kind,
+    errno.EIO: errors.InputOutput.kind,
+    errno.EROFS: errors.TargetUnwritable.kind,
+}
 
 
 @pytest.fixture(scope="module")
@@ -67,7 +71,7 @@ def test_a_full_disk_is_reported_before_anything_is_read(
     monkeypatch.setattr("backstay.repository.points.reader.PointReader.run", None)
     with pytest.raises(BackstayError) as raised:
         restored(repo, tmp_path / "target", LocalDisk(), is_directory=is_directory)
-    assert raised.value.kind is errors.TARGET_FULL
+    assert isinstance(raised.value, errors.TargetFull)
     assert "are needed" in raised.value.why
     assert list(tmp_path.iterdir()) == []
 
@@ -96,7 +100,7 @@ def test_records_that_memory_does_not_hold_need_room_too(
     monkeypatch.setattr(native_records, "_PART_BYTES", 20)
     with pytest.raises(BackstayError) as raised:
         restored(repo, tmp_path / "large.db", LocalDisk())
-    assert raised.value.kind is errors.TARGET_FULL
+    assert isinstance(raised.value, errors.TargetFull)
     assert str(tmp_path) in raised.value.where
 
 
@@ -118,15 +122,15 @@ def test_a_bit_that_the_disk_changes_is_found_before_the_file_has_its_name(
 
     with pytest.raises(BackstayError) as raised:
         restored(repo, tmp_path / "target", Forgetful())
-    assert raised.value.kind is errors.POINT_UNPROVEN
+    assert isinstance(raised.value, errors.PointUnproven)
     assert not list(tmp_path.iterdir())
 
 
 @pytest.mark.parametrize(
     ("write", "offset", "kind"),
     [
-        *((1, offset, errors.POINT_UNPROVEN) for offset in (20, 4096 + 20, 8192, 8200, 8300, -4096, -1)),
-        *((2, offset, errors.RESTORE_UNPROVEN) for offset in (20, 4096 + 20, -4096, -1)),
+        *((1, offset, errors.PointUnproven.kind) for offset in (20, 4096 + 20, 8192, 8200, 8300, -4096, -1)),
+        *((2, offset, errors.RestoreUnproven.kind) for offset in (20, 4096 + 20, -4096, -1)),
     ],
 )
 def test_no_directory_is_made_from_a_file_that_the_disk_has_changed(
@@ -160,6 +164,6 @@ def test_an_existing_target_is_never_changed(repo: SampleRepository, kind: str, 
         target.symlink_to(tmp_path / "nowhere")
     with pytest.raises(BackstayError) as raised:
         restored(repo, target, LocalDisk(), is_directory=kind == "directory")
-    assert raised.value.kind is errors.TARGET_EXISTS
+    assert isinstance(raised.value, errors.TargetExists)
     assert target.is_symlink() or kind != "link"
     assert [path.name for path in tmp_path.iterdir()] == ["target"]

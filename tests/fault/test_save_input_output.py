@@ -12,7 +12,11 @@ from backstay.text.values import size_text
 from tests.support.backups.snapshot_saves import SteppingClock, content_of, save_content, source_of
 from tests.support.faults.faulty_disk import CountingDisk, FailingDisk
 
-KINDS = {errno.ENOSPC: errors.TARGET_FULL, errno.EIO: errors.INPUT_OUTPUT, errno.EROFS: errors.TARGET_UNWRITABLE}
+KINDS = {
+    errno.ENOSPC: errors.TargetFull.kind,
+    errno.EIO: errors.InputOutput.kind,
+    errno.EROFS: errors.TargetUnwritable.kind,
+}
 
 
 @pytest.mark.parametrize("error_number", KINDS, ids=errno.errorcode.get)
@@ -65,7 +69,7 @@ def test_a_target_without_room_is_refused_before_a_byte_is_written(tmp_path: Pat
         save(
             tmp_path / "saved.db", source_of(content_of()), disk=counting, clock=SteppingClock(), free_bytes=lambda _: 1
         )
-    assert caught.value.kind is errors.TARGET_FULL
+    assert isinstance(caught.value, errors.TargetFull)
     assert not [step for step in counting.log if step.startswith("write")]
     assert list(tmp_path.iterdir()) == []
 
@@ -90,6 +94,6 @@ def test_a_file_that_appears_meanwhile_is_not_replaced(tmp_path: Path) -> None:
 
     with pytest.raises(BackstayError) as caught:
         save_content(target, content_of(), disk=Racing())
-    assert caught.value.kind is errors.TARGET_EXISTS
+    assert isinstance(caught.value, errors.TargetExists)
     assert target.read_text() == "somebody else's"
     assert list(tmp_path.iterdir()) == [target]

@@ -40,23 +40,23 @@ LIES: dict[str, list[Chunk]] = {
 
 @pytest.mark.parametrize("name", LIES)
 def test_a_stream_that_does_not_add_up_is_refused(name: str, tmp_path: Path) -> None:
-    refused_as(errors.STREAM_BROKEN, GOOD, LIES[name], tmp_path)
+    refused_as(errors.StreamBroken.kind, GOOD, LIES[name], tmp_path)
 
 
 def test_bytes_that_changed_on_the_way_are_refused(tmp_path: Path) -> None:
     changed = [*chunks_of(flipped(GOOD))[:-1], HONEST[-1]]
-    problem = refused_as(errors.SNAPSHOT_INVALID, GOOD, changed, tmp_path)
+    problem = refused_as(errors.SnapshotInvalid.kind, GOOD, changed, tmp_path)
     assert HONEST[-1].blob.hex() in problem.why
 
 
 def test_a_stream_that_breaks_off_is_reported_as_it_broke(tmp_path: Path) -> None:
     def breaking() -> Iterator[Chunk]:
         yield from HONEST[:2]
-        raise errors.DEADLINE_EXCEEDED.error("the snapshot stream stands still")
+        raise errors.DeadlineExceeded("the snapshot stream stands still")
 
     with pytest.raises(BackstayError) as caught:
         save(tmp_path / "saved.db", source_of(GOOD, chunks=breaking), clock=SteppingClock())
-    assert caught.value.kind is errors.DEADLINE_EXCEEDED
+    assert isinstance(caught.value, errors.DeadlineExceeded)
     assert list(tmp_path.iterdir()) == []
 
 
@@ -90,7 +90,7 @@ def test_a_damaged_database_is_not_kept_even_with_a_right_hash(name: str, tmp_pa
     try:
         save(tmp_path / "saved.db", source, clock=SteppingClock())
     except BackstayError as problem:
-        assert problem.kind in (errors.SNAPSHOT_INVALID, errors.STREAM_BROKEN)
+        assert isinstance(problem, errors.SnapshotInvalid | errors.StreamBroken)
         assert list(tmp_path.iterdir()) == []
     else:
         assert name == "11-first-meta-invalid", "the second meta page is there, and leads to every key"

@@ -237,7 +237,7 @@ def test_a_renewal_that_is_half_done_leaves_the_old_certificate(
             assert caplog.text.count("the server keeps its old certificate") == 1
             with pytest.raises(BackstayError) as caught:
                 served.server.reload_certificates()
-            assert caught.value.kind is errors.SERVER_CERTIFICATE_UNUSABLE
+            assert isinstance(caught.value, errors.ServerCertificateUnusable)
             assert caught.value.where == str(key)
             assert (await _https(served, context))[2] == before
 
@@ -361,7 +361,7 @@ def test_a_file_that_cannot_be_used_is_named(certificates: Certificates, broken:
         culprit.write_bytes(b"-----BEGIN NONSENSE-----\n")
     with pytest.raises(BackstayError) as caught:
         ServerTls(certificates.files(trusted_authority=directory / "ca.crt"))
-    assert caught.value.kind is errors.SERVER_CERTIFICATE_UNUSABLE
+    assert isinstance(caught.value, errors.ServerCertificateUnusable)
     assert caught.value.where == str(culprit)
     assert os.sep in caught.value.what
     assert "http" not in caught.value.why  # no library's own pages

@@ -211,7 +211,7 @@ def may_log_in(process: EtcdProcess, password: str) -> bool:
         try:
             return bool(client.auth.authenticate("alice", password))
         except BackstayError as problem:
-            assert problem.kind is errors.AUTHENTICATION_FAILED
+            assert isinstance(problem, errors.AuthenticationFailed)
             return False
 
 

@@ -167,7 +167,7 @@ class Day:
                 try:
                     client.kv.get(COMPACTION_KEY, revision=version)
                 except BackstayError as problem:
-                    return problem.kind is errors.REVISION_COMPACTED
+                    return isinstance(problem, errors.RevisionCompacted)
                 return False
 
             self.wait_for(is_compacted, "the API server never compacts", seconds=6 * COMPACTION_SECONDS)

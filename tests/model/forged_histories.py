@@ -50,7 +50,7 @@ HISTORIES = 40
 """How many `make test-integration` runs; `make soak` continues from there."""
 THIEVES = ("host", "maintainer", "revoked")
 _MAINTAINER, _REVOKED = SigningKey(b"\1" * 32), SigningKey(b"\2" * 32)
-_REFUSALS = (errors.RETENTION_REFUSED, errors.SIGNING_KEY_INVALID, errors.POINT_NOT_EXPIRED)
+_REFUSALS = (errors.RetentionRefused.kind, errors.SigningKeyInvalid.kind, errors.PointNotExpired.kind)
 
 
 class AttackedRepository(MaintainedRepository):

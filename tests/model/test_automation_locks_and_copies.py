@@ -107,7 +107,7 @@ def test_a_storage_that_cannot_lock_is_a_warning_at_each_run_and_no_lost_point(t
     deployment = LockedDeployment(tmp_path, FOUR_DAYS, ())
 
     def refuse(name: str, until: object) -> None:
-        raise errors.LOCK_UNSUPPORTED.error("no locks here", where=name)
+        raise errors.LockUnsupported("no locks here", where=name)
 
     deployment.repositories["near"].store.lock = refuse  # type: ignore[assignment, method-assign]
     _, reports = deployment.live(0.4)

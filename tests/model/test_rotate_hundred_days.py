@@ -30,9 +30,9 @@ class _TroubledStore(MemoryStore):
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         if self.trouble == "down":
-            raise errors.STORAGE_BROKEN_OFF.error("down", where=self.location)
+            raise errors.StorageBrokenOff("down", where=self.location)
         if len(self.list()) >= 2 * self.limit:
-            raise errors.STORAGE_FULL.error("full", where=self.location)
+            raise errors.StorageFull("full", where=self.location)
         whole = b"".join(pieces(content))
         if self.trouble == "truncates" and not name.endswith(".json"):
             whole = whole[: len(whole) // 2]
@@ -40,7 +40,7 @@ class _TroubledStore(MemoryStore):
 
     def delete(self, name: str) -> None:
         if self.trouble == "keeps":
-            raise errors.STORAGE_DENIED.error("denied", where=self.location)
+            raise errors.StorageDenied("denied", where=self.location)
         super().delete(name)
 
     def rot(self, name: str) -> None:
@@ -104,7 +104,7 @@ def test_the_newest_good_backup_is_never_removed_and_a_bad_one_never_counts(seed
             delivered[record.file] = record
         except errors.BackstayError as problem:
             failed += 1
-            if problem.kind is not errors.STORAGE_FULL:
+            if not isinstance(problem, errors.StorageFull):
                 assert list(_truth(store, delivered)) == before
                 continue
         arrived = list(_truth(store, delivered))
@@ -125,7 +125,7 @@ def test_a_truncated_upload_is_removed_again() -> None:
     store.trouble = "truncates"
     with pytest.raises(errors.BackstayError) as raised:
         _deliver_day(Destination(store), 0, BEGIN, random.Random(0))
-    assert raised.value.kind is errors.STORAGE_BROKEN_OFF
+    assert isinstance(raised.value, errors.StorageBrokenOff)
     assert not examine(Destination(store)).backups
 
 

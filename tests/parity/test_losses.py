@@ -27,7 +27,7 @@ def places(tmp_path: Path) -> Iterator[BothPlaces]:
 
 
 def without_room() -> AbstractContextManager[object]:
-    return mock.patch.object(LastBackups, "begin", side_effect=errors.TARGET_FULL.error("the rest is etcd's"))
+    return mock.patch.object(LastBackups, "begin", side_effect=errors.TargetFull("the rest is etcd's"))
 
 
 @pytest.mark.extended
@@ -251,7 +251,7 @@ def test_a_hold_that_the_storage_refuses_is_stored_by_the_next_backup(places: Bo
 
     def refuse_holds(store: LocalStore, name: str, *content: object, **options: object) -> int:
         if "hold" in name:
-            raise errors.STORAGE_DENIED.error("no holds tonight")
+            raise errors.StorageDenied("no holds tonight")
         return put(store, name, *content, **options)
 
     places.start_on(None)

@@ -68,7 +68,7 @@ def test_one_host_gets_the_key_from_any_backup_or_stops_nothing(
         back = ("recover", "--from", tmp_path / "old.db", "--cluster-name", plane.name, "--yes")
 
         host.near.rename(tmp_path / "away")
-        assert host.run(*back) == errors.START_PREVENTED.exit_status
+        assert host.run(*back) == errors.StartPrevented.kind.exit_status
         assert "3 objects of secrets" in host.err
         assert plane.kubelet.process("kube-apiserver") == running
         (tmp_path / "away").rename(host.near)
@@ -145,7 +145,7 @@ def test_the_files_beside_a_plain_backup_give_their_key_but_are_not_installed(
         assert (plan["unreadable"], [file["path"] for file in plan["files"]]) == ([], [FILE])
     for gone in ("/etc", "/var/lib/etcd"):
         shutil.rmtree(plane.path(gone))
-    assert host.run("recover", "--from", backup, "--yes") == errors.COMPANIONS_MISSING.exit_status
+    assert host.run("recover", "--from", backup, "--yes") == errors.CompanionsMissing.kind.exit_status
     assert archive.name in host.err
 
 
@@ -192,7 +192,7 @@ def test_a_rollback_after_a_rotation_gets_the_old_key_or_stops_nothing(
         running = plane.kubelet.process("etcd")
 
         away = host.near.rename(tmp_path / "away")
-        assert host.run("recover", "--rollback", "--yes") == errors.START_PREVENTED.exit_status
+        assert host.run("recover", "--rollback", "--yes") == errors.StartPrevented.kind.exit_status
         away.rename(host.near)
         assert "the aescbc key `one`" in host.plan("--rollback")["notices"][0]
         assert (plane.kubelet.process("etcd"), has_old_key(plane)) == (running, False)

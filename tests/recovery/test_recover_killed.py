@@ -49,7 +49,7 @@ def test_a_recovery_killed_after_a_step_can_be_finished_and_taken_back(
     plane.kubelet.go_on()
     with pytest.raises(BackstayError) as refused:
         recovery_on(host).refuse_unfinished()
-    assert refused.value.kind is errors.RECOVERY_UNFINISHED
+    assert isinstance(refused.value, errors.RecoveryUnfinished)
     report = recovery_on(host).resume()
     plane.wait_ready()
     with plane.client() as client:
@@ -84,7 +84,7 @@ def test_a_recovery_killed_before_a_step_is_done_can_be_taken_back(broken: Broke
         assert_as_before(broken)
         with pytest.raises(BackstayError) as refused:
             recovery_on(host).rollback()
-        assert refused.value.kind is errors.RECOVERY_ABSENT
+        assert isinstance(refused.value, errors.RecoveryAbsent)
 
 
 def restart_without_data(broken: BrokenControlPlane) -> None:

@@ -172,14 +172,14 @@ def test_a_resume_needs_no_repository(
     host: ProtectedHost, monkeypatch: pytest.MonkeyPatch, flags: tuple[str, ...]
 ) -> None:
     def fail(*_: Any) -> None:
-        raise errors.INPUT_OUTPUT.error("the disk has failed")
+        raise errors.InputOutput("the disk has failed")
 
     before = served(host.plane)
     empty_the_disk(host.plane, *flags)
     assert host.plan()["is_built"]
     with monkeypatch.context() as patch:
         patch.setattr(control_plane, "give_to_owner", fail)
-        assert host.run(*CONFIRMED) == errors.INPUT_OUTPUT.exit_status
+        assert host.run(*CONFIRMED) == errors.InputOutput.kind.exit_status
     shutil.rmtree(host.near)
 
     assert host.run("recover", "--resume") == 0, host.err
@@ -225,7 +225,7 @@ def test_the_data_is_built_before_the_answer_and_no_leaves_nothing(
 
     monkeypatch.setattr(click, "confirm", confirm)
     words = ("recover", "--from", source if is_file else "near", "--cluster-name", MEMBER_NAME)
-    assert host.run(*words) == errors.INTERRUPTED.exit_status
+    assert host.run(*words) == errors.Interrupted.kind.exit_status
     assert {*beside.iterdir(), *(path for path in host.near.rglob("*") if path.is_file())} == files
 
     assert has_started_second_etcd(host.json(*words))

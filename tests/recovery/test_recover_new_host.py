@@ -61,14 +61,14 @@ def test_the_kit_and_the_address_bring_a_lost_host_back(
         plane.kubelet.go_on()
         bare, command = files_of(plane), ("recover", "--from", host.near, "--identity", host.kit, "--yes")
 
-        assert host.run(*command[:3], "--yes") == errors.KEY_UNAVAILABLE.exit_status
+        assert host.run(*command[:3], "--yes") == errors.KeyUnavailable.kind.exit_status
         forged = tmp_path / "forged.txt"
         forged.write_text(host.kit.read_text()[:-9] + "00000000\n")
-        assert host.run(*command[:4], forged, "--yes") == errors.REPOSITORY_ROLLED_BACK.exit_status
+        assert host.run(*command[:4], forged, "--yes") == errors.RepositoryRolledBack.kind.exit_status
         with monkeypatch.context() as elsewhere:
             elsewhere.setattr("backstay.recover.host.new_host._listen_addresses", lambda etcd: ["192.0.2.7"])
             elsewhere.setattr(LocalHost, "addresses", lambda host: frozenset({"127.0.0.1"}))
-            assert host.run(*command) == errors.START_PREVENTED.exit_status
+            assert host.run(*command) == errors.StartPrevented.kind.exit_status
             assert "etcd listens on 192.0.2.7, and this host has no such address" in host.err
         assert host.run(*command, "--plan") == 0, host.err
         assert f"replaced by those of the backup, and kept beside the journal: {SETTINGS}" in host.out
@@ -85,7 +85,7 @@ def test_the_kit_and_the_address_bring_a_lost_host_back(
 
         with monkeypatch.context() as power_cut:
             power_cut.setattr(RecoveryJournal, "add", interrupted)
-            assert host.run(*command) == errors.INTERRUPTED.exit_status, host.err
+            assert host.run(*command) == errors.Interrupted.kind.exit_status, host.err
         host.near.rename(tmp_path / "unreachable")
         report = host.json("recover", "--resume")
 
@@ -98,7 +98,7 @@ def test_the_kit_and_the_address_bring_a_lost_host_back(
         assert is_issued_by(issued, x509.load_pem_x509_certificate(authority.cert_pem.bytes()))
         assert issued.not_valid_after_utc > datetime.now(UTC)
 
-        assert host.run("recover", "--rollback", "--yes") == errors.ROLLBACK_REFUSED.exit_status
+        assert host.run("recover", "--rollback", "--yes") == errors.RollbackRefused.kind.exit_status
         assert host.run("recover", "--rollback", "--yes", "--cluster-name", MEMBER_NAME) == 0, host.err
         assert files_of(plane) == bare
         assert plane.kubelet.process("etcd") is None

@@ -127,7 +127,7 @@ def delay_answers(monkeypatch: pytest.MonkeyPatch) -> set[object]:
         place = tuple((frame.f_code.co_filename, line) for frame, line in traceback.walk_stack(sys._getframe(1)))
         if place not in places and any(file == steps.__file__ for file, _ in place):
             places.add(place)
-            raise errors.DEADLINE_EXCEEDED.error("etcd did not answer in time")
+            raise errors.DeadlineExceeded("etcd did not answer in time")
         return send(caller, *arguments, **options)
 
     monkeypatch.setattr(Caller, "unary", unary)

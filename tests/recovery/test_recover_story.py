@@ -69,7 +69,7 @@ def test_a_dead_control_plane_is_recovered_and_the_loss_is_reported(
             stale = client.watch(b"/registry/", range_end=b"/registry0", start_revision=last)
             with stale, pytest.raises(BackstayError) as refused:
                 next(stale)
-            assert refused.value.kind is errors.REVISION_COMPACTED
+            assert isinstance(refused.value, errors.RevisionCompacted)
 
 
 def test_a_damaged_database_is_replaced_without_any_etcd_program(newest_peer: Peer, tmp_path: Path) -> None:
@@ -114,7 +114,7 @@ def test_a_healthy_cluster_is_recovered_only_when_its_name_is_typed(newest_peer:
         for typed in ("", "another"):
             with pytest.raises(BackstayError) as refused:
                 recover(plane.root, snapshot, None, typed=typed)
-            assert refused.value.kind is errors.CLUSTER_HEALTHY
+            assert isinstance(refused.value, errors.ClusterHealthy)
             assert f"--cluster-name {MEMBER_NAME}" in refused.value.next_step
         with pytest.raises(BackstayError, match="no member except this host"):
             gather_join(JoinOptions(plane.endpoint), LocalHost(plane.root), SystemClock(), SilentProgress())

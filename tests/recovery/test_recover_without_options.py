@@ -53,7 +53,7 @@ def test_no_acknowledged_write_is_lost_with_a_destroyed_database(
         outgrow_the_first_segment(plane)
         acknowledged |= write(plane, "saved", 20)
         assert host.run("backup", "near") == 0, host.err
-        assert host.run("recover", "--yes") == errors.CLUSTER_HEALTHY.exit_status
+        assert host.run("recover", "--yes") == errors.ClusterHealthy.kind.exit_status
         assert "there is nothing to recover" in host.err
         acknowledged |= write(plane, "late", 300)
         plane.kubelet.pause()
@@ -136,7 +136,7 @@ def test_the_empty_cluster_and_its_backup_are_replaced_by_the_directory_that_was
 
         plane.path("/backup").mkdir()
         undone = save(plane, plane.path("/backup/undone.db"))
-        assert host.run("recover", "--rollback", "--yes") == errors.ROLLBACK_REFUSED.exit_status
+        assert host.run("recover", "--rollback", "--yes") == errors.RollbackRefused.kind.exit_status
         assert host.run("recover", "--rollback", "--yes", "--cluster-name", plane.name) == 0, host.err
         plane.wait_ready()
         assert served(plane) == {}
@@ -155,7 +155,7 @@ def test_an_etcd_that_refuses_writes_is_stopped_before_its_log_is_read(
             for _ in range(100):  # etcd sees its new size only after its next commit
                 client.kv.put(b"/registry/events/default/large", b"x" * 1_000_000)
         host = ProtectedHost(plane, tmp_path / "keys", capsys)
-        assert host.run("recover", "--yes") == errors.CLUSTER_HEALTHY.exit_status, "it is full, but still serves"
+        assert host.run("recover", "--yes") == errors.ClusterHealthy.kind.exit_status, "it is full, but still serves"
         assert "NOSPACE" in host.err
         report = host.json("recover", "--yes", "--cluster-name", MEMBER_NAME)
         assert report["lost_nothing"]
@@ -206,7 +206,7 @@ def test_the_archive_has_what_a_lost_disk_had(
         shutil.rmtree(plane.data)
         host.key.unlink()
         forget_daily_keys(host.place / "state")
-        assert host.run("recover", "--plan") == errors.KEY_UNAVAILABLE.exit_status
+        assert host.run("recover", "--plan") == errors.KeyUnavailable.kind.exit_status
         plane.kubelet.go_on()
         plane.wait_ready()
         host.json("recover", "--yes", "--identity", host.kit, "--cluster-name", MEMBER_NAME)
@@ -261,7 +261,7 @@ def test_a_confirmed_recovery_outlives_its_terminal(
             assert any(b'"phase": "stopping' in line for line in first.stderr)
             first.stderr.close()
             first.send_signal(signal.SIGHUP)
-            assert host.run("recover", "--yes") == errors.RECOVERY_UNFINISHED.exit_status
+            assert host.run("recover", "--yes") == errors.RecoveryUnfinished.kind.exit_status
             assert "is still running" in host.err
             pipe = subprocess.PIPE
             with subprocess.Popen([*command, "--resume"], env=host.environment, stdout=pipe, stderr=pipe) as second:
@@ -284,7 +284,7 @@ def test_the_state_before_a_deletion_survives_a_first_backup_and_a_second_accide
             deleted = client.kv.delete_range(b"/registry/secrets/shop/", range_end=b"/registry/secrets/shop0")
         host.configure()
         assert host.run("backup", "near") == 0
-        assert host.run("recover", "--plan") == errors.SOURCE_UNCLEAR.exit_status
+        assert host.run("recover", "--plan") == errors.SourceUnclear.kind.exit_status
         shutil.rmtree(host.place)
         del host.environment["BACKSTAY_CONFIG"]
         host.json(

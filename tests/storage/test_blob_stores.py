@@ -179,16 +179,16 @@ def test_missing_lock_permission_and_missing_credentials_are_reported(locking_se
     wrong = open_store(location, {**environment, "AWS_SECRET_ACCESS_KEY": "wrong"})
     with pytest.raises(errors.BackstayError) as raised:
         wrong.lock("a", datetime.now(UTC) + timedelta(days=1))
-    assert raised.value.kind is errors.STORAGE_DENIED
+    assert isinstance(raised.value, errors.StorageDenied)
     of_nobody = open_store(location, {"AWS_EC2_METADATA_DISABLED": "true"})
     with pytest.raises(errors.BackstayError) as raised:
         of_nobody.put("b", b"1")
-    assert raised.value.kind is errors.STORAGE_DENIED
+    assert isinstance(raised.value, errors.StorageDenied)
     (port,) = free_ports(1)
     gone = open_store(f"s3://locked/x?endpoint=http://127.0.0.1:{port}", environment)
     with pytest.raises(errors.BackstayError) as raised:
         gone.locked_until("a")
-    assert raised.value.kind is errors.STORAGE_UNREACHABLE
+    assert isinstance(raised.value, errors.StorageUnreachable)
 
 
 def test_a_server_that_takes_no_notice_of_locks_keeps_its_objects(tmp_path: Path) -> None:
@@ -197,7 +197,7 @@ def test_a_server_that_takes_no_notice_of_locks_keeps_its_objects(tmp_path: Path
         store.put("a", b"what was put", create_only=False)
         with pytest.raises(errors.BackstayError) as raised:
             store.lock("a", datetime.now(UTC) + timedelta(days=1))
-        assert raised.value.kind is errors.LOCK_UNSUPPORTED
+        assert isinstance(raised.value, errors.LockUnsupported)
         assert b"".join(store.get("a")) == b"what was put"
         store.delete("a")
 
@@ -267,7 +267,7 @@ def test_s3_explains_bad_keys_buckets_and_addresses(s3_server: S3Server, monkeyp
     silent = open_store(f"s3://backups/x?endpoint=http://127.0.0.1:{port}", right)
     with pytest.raises(errors.BackstayError) as caught:
         silent.put("a", b"x")
-    assert caught.value.kind is errors.STORAGE_UNREACHABLE
+    assert isinstance(caught.value, errors.StorageUnreachable)
     assert "guessed" not in str(caught.value)
     # A variable of this process must not lead the store astray from what its location says.
     monkeypatch.setenv("AWS_ENDPOINT_URL_S3", f"http://127.0.0.1:{port}")
@@ -288,7 +288,7 @@ def test_azure_explains_bad_keys_containers_and_addresses(
     silent = open_store(f"az://backups/x?endpoint=http://127.0.0.1:{port}/backstay", right)
     with pytest.raises(errors.BackstayError) as caught:
         silent.put("a", b"x")
-    assert caught.value.kind is errors.STORAGE_UNREACHABLE
+    assert isinstance(caught.value, errors.StorageUnreachable)
     assert azure_server.KEY not in str(caught.value)
     # Variables of this process must not lead the store astray from what it was told.
     monkeypatch.setenv("AZURE_STORAGE_ENDPOINT", f"http://127.0.0.1:{port}")
@@ -318,7 +318,7 @@ def test_gcs_explains_bad_tokens_buckets_and_addresses(google: GoogleStandIn, mo
     silent = open_store(f"gs://backups/x?endpoint=http://127.0.0.1:{port}", right)
     with pytest.raises(errors.BackstayError) as caught:
         silent.put("a", b"x")
-    assert caught.value.kind is errors.STORAGE_UNREACHABLE
+    assert isinstance(caught.value, errors.StorageUnreachable)
     assert google.TOKEN not in str(caught.value)
     # Variables of this process must not lead the store astray from what it was told.
     monkeypatch.setenv("GOOGLE_BASE_URL", f"http://127.0.0.1:{port}")
@@ -416,7 +416,7 @@ def test_sftp_keeps_names_apart_on_a_disk_without_hard_links(
     store.put("a", b"first")
     with pytest.raises(errors.BackstayError) as caught:
         store.put("a", b"second")
-    assert caught.value.kind is errors.BLOB_EXISTS
+    assert isinstance(caught.value, errors.BlobExists)
     assert {path.name: path.read_bytes() for path in directory.iterdir()} == {"a": b"first"}
     store.close()
 

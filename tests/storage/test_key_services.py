@@ -236,4 +236,4 @@ def test_a_service_that_is_dead_is_asked_once() -> None:
             services.service("vault-transit", public).wrap(b"x", SlotContext(REPOSITORY, KEY.id))
         raised.append(caught.value)
     assert raised[0] is raised[1]
-    assert raised[0].kind is errors.KEY_SERVICE_FAILED
+    assert isinstance(raised[0], errors.KeyServiceFailed)

@@ -147,7 +147,7 @@ class Interrupted(MeteredStore):
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         if self.usage()["put"].calls == self._puts:
-            raise errors.STORAGE_UNREACHABLE.error("gone")
+            raise errors.StorageUnreachable("gone")
         return super().put(name, content, create_only=create_only)
 
 

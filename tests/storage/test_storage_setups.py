@@ -89,7 +89,7 @@ def test_the_smallest_policy_is_enough_even_if_it_requires_encryption(minio: Min
         "Condition": {"Null": {"s3:x-amz-server-side-encryption": ["true"]}},
     }
     location = create_bucket(minio, host, "smallest", "List Store", deny)
-    assert host.set_up(location) == errors.STORAGE_DENIED.exit_status
+    assert host.set_up(location) == errors.StorageDenied.kind.exit_status
     assert "sse=" in host.err
     assert host.set_up(f"{location}&sse=aws:kms&sse-key=own") == 0, host.err
     host.back_up_and_restore()
@@ -143,14 +143,14 @@ def test_azure_without_the_right_to_delete(host: Host) -> None:
             open_store(server.location("etcd"), host.variables).delete("backstay.json")
     # Azurite has no retention policies. Azure sends the same answer for them, with another status.
     immutable = Exception(str(denied.value.__cause__).replace("403", "409"))
-    assert refusal(immutable, AZURE, Asked("", "", "", "name", writing=False)).kind is errors.BLOB_LOCKED
+    assert refusal(immutable, AZURE, Asked("", "", "", "name", writing=False)).kind is errors.BlobLocked.kind
 
 
 @pytest.mark.parametrize("status", [501, 400])
 def test_a_storage_without_conditional_writes_takes_one_writer(host: Host, status: int) -> None:
     """As Backblaze B2 and Alibaba OSS are reported to answer."""
     with S3StandIn(lambda _, __, headers: (status, "NotImplemented") if "if-none-match" in headers else None) as server:
-        assert host.set_up(server.location()) == errors.REPOSITORY_UNSAFE.exit_status
+        assert host.set_up(server.location()) == errors.RepositoryUnsafe.kind.exit_status
         assert "--single-writer" in host.err
         assert host.set_up(server.location(), "--single-writer") == 0, host.err
         host.back_up_and_restore()

@@ -48,7 +48,7 @@ def test_a_file_is_unpacked_only_so_many_times_over(tmp_path: Path) -> None:
         if layer == opened_unpack.MOST_LAYERS:
             open_file(path).close()
         path.write_bytes(gzip.compress(path.read_bytes()))
-    assert refused(lambda: open_file(path)).kind is errors.BACKUP_UNPACKABLE
+    assert refused(lambda: open_file(path)).kind is errors.BackupUnpackable.kind
 
 
 def test_a_packed_file_that_wants_much_memory_is_refused_with_the_tool_that_takes_it(
@@ -59,7 +59,7 @@ def test_a_packed_file_that_wants_much_memory_is_refused_with_the_tool_that_take
     (tmp_path / "a.db.xz").write_bytes(lzma.compress(bytes(1000), filters=wide))
     monkeypatch.setattr(compression, "MOST_MEMORY_BYTES", 16 << 20)
     problem = refused(lambda: open_file(tmp_path / "a.db.xz"))
-    assert problem.kind is errors.FORMAT_INVALID
+    assert isinstance(problem, errors.FormatInvalid)
     assert "xz -d" in problem.next_step
     with zipfile.ZipFile(tmp_path / "a.zip", "w", zipfile.ZIP_LZMA) as archive:
         archive.writestr("a.db", bytes(1000))
@@ -80,14 +80,14 @@ def test_the_number_of_files_read_from_an_archive_is_limited(tmp_path: Path, mon
 def test_a_frame_of_a_repository_unpacks_to_no_more_than_it_may() -> None:
     packed = pack(bytes(2000))
     assert unpack(packed, "here", largest=2000) == bytes(2000)
-    assert refused(lambda: unpack(packed, "here", largest=1999)).kind is errors.OBJECT_DAMAGED
+    assert refused(lambda: unpack(packed, "here", largest=1999)).kind is errors.ObjectDamaged.kind
 
 
 def test_a_sealed_frame_that_says_it_is_larger_than_any_is_damage() -> None:
     size = object_encryption.LARGEST_FRAME + 1
     trailer = object_encryption._TRAILER.pack(object_encryption.HEADER_SIZE, size, 1, object_encryption.TRAILER_MAGIC)
     whole = object_encryption.HEADER_SIZE + object_encryption.LENGTH_SIZE + size + object_encryption.TRAILER_SIZE
-    assert refused(lambda: object_encryption.decode_trailer(trailer, whole, "here")).kind is errors.OBJECT_DAMAGED
+    assert refused(lambda: object_encryption.decode_trailer(trailer, whole, "here")).kind is errors.ObjectDamaged.kind
 
 
 def test_companions_are_few_and_small(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -96,7 +96,7 @@ def test_companions_are_few_and_small(tmp_path: Path, monkeypatch: pytest.Monkey
         (tmp_path / "pki" / f"{number}.crt").write_bytes(b"certificate")
     collect.collect(tmp_path, ("/pki",), ())
     monkeypatch.setattr(collect, "MOST_FILES", 5)
-    assert refused(lambda: collect.collect(tmp_path, ("/pki",), ())).kind is errors.COMPANION_UNREADABLE
+    assert refused(lambda: collect.collect(tmp_path, ("/pki",), ())).kind is errors.CompanionUnreadable.kind
     monkeypatch.setattr(collect, "LARGEST_FILE", 10)
     assert len(collect.collect(tmp_path, ("/pki",), ())[1]) == 6
 
@@ -120,7 +120,7 @@ def test_a_document_that_readers_would_refuse_is_not_signed(monkeypatch: pytest.
     fields = {"points": list(range(20))}
     size = len(signatures.sign_document(fields, key))
     monkeypatch.setattr(signatures, "LARGEST_DOCUMENT", size - 1)
-    assert refused(lambda: signatures.sign_document(fields, key)).kind is errors.DOCUMENT_TOO_LARGE
+    assert refused(lambda: signatures.sign_document(fields, key)).kind is errors.DocumentTooLarge.kind
 
 
 def test_a_sweep_deletes_up_to_the_document_limit_and_the_next_sweep_the_rest(
@@ -213,4 +213,4 @@ def test_an_annotation_with_many_packed_parts_is_not_unpacked_beyond_the_limit()
 
 def test_a_document_with_millions_of_objects_is_not_parsed() -> None:
     content = b'{"a":[' + b"{}," * signatures.MOST_CONTAINERS + b"0]}"
-    assert refused(lambda: signatures.parse_object(content, "here")).kind is errors.OBJECT_DAMAGED
+    assert refused(lambda: signatures.parse_object(content, "here")).kind is errors.ObjectDamaged.kind

@@ -109,7 +109,7 @@ class AzureBlobStore(ObjectBlobStore):
 def azure_options(
     container: str, prefix: str, parameters: Mapping[str, str], environment: Mapping[str, str]
 ) -> AzureOptions:
-    """Read the options from a location and an environment. Raises `LOCATION_INVALID`, and `STORAGE_DENIED` for unusable secrets."""
+    """Read the options from a location and an environment. Raises `LocationInvalid`, and `StorageDenied` for unusable secrets."""
     connection = _connection(environment.get("AZURE_STORAGE_CONNECTION_STRING", ""))
     account = (
         parameters.get("account")
@@ -129,7 +129,7 @@ def azure_options(
         b64decode(key, validate=True)
     except (binascii.Error, ValueError) as problem:
         why = "an account key must be Base64"
-        raise errors.STORAGE_DENIED.error(
+        raise errors.StorageDenied(
             "the key of the Azure storage account is invalid",
             where=f"az://{container}",
             why=why,

@@ -17,7 +17,7 @@ _SWITCH = {"yes": True, "no": False, "true": True, "false": False}
 def is_plain_http(endpoint: str, parameters: Mapping[str, str]) -> bool:
     """Whether the endpoint is plain http. This is allowed only for an endpoint on this host, or with `allow-http=yes`.
 
-    An empty `endpoint` stands for the public endpoint of the cloud service, which uses https. Raises `LOCATION_INVALID`.
+    An empty `endpoint` stands for the public endpoint of the cloud service, which uses https. Raises `LocationInvalid`.
     """
     insists = switch(parameters, "allow-http", default=False)
     if not endpoint:
@@ -54,7 +54,7 @@ def switch(parameters: Mapping[str, str], name: str, *, default: bool) -> bool:
 
 
 def authority_of(parameters: Mapping[str, str], environment: Mapping[str, str], *variables: str) -> bytes:
-    """The PEM of the CAs from `ca=`, else from a variable. Empty means the CAs of the machine. Raises `STORAGE_DENIED`."""
+    """The PEM of the CAs from `ca=`, else from a variable. Empty means the CAs of the machine. Raises `StorageDenied`."""
     path = parameters.get("ca") or first_of(environment, *variables)
     if not path:
         return b""
@@ -65,7 +65,7 @@ def authority_of(parameters: Mapping[str, str], environment: Mapping[str, str], 
         raise unreadable(what, path, problem) from problem
     if b"-----BEGIN CERTIFICATE-----" not in content:
         why = "the file has no certificate in PEM (`-----BEGIN CERTIFICATE-----`)"
-        raise errors.STORAGE_DENIED.error(
+        raise errors.StorageDenied(
             f"cannot use `{path}`, the file that {what} names",
             where=path,
             why=why,
@@ -76,12 +76,12 @@ def authority_of(parameters: Mapping[str, str], environment: Mapping[str, str], 
 
 def invalid(why: str, next_step: str = "") -> errors.BackstayError:
     """The error for an invalid location. `parse_location` adds the location without its secrets."""
-    return errors.LOCATION_INVALID.error("the location of the storage is invalid", why=why, next_step=next_step)
+    return errors.LocationInvalid("the location of the storage is invalid", why=why, next_step=next_step)
 
 
 def unreadable(what: str, path: str, problem: OSError) -> errors.BackstayError:
     """The error for an unreadable file that a variable names."""
-    return errors.STORAGE_DENIED.error(
+    return errors.StorageDenied(
         f"cannot read `{path}`, the file that {what} names",
         where=path,
         why=problem.strerror or "",

@@ -58,40 +58,40 @@ def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.B
     text = str(problem)
     code, status, where = code_of(text), _status(text), asked.location
     why, next_step = _reason(text), step_for(text) or service.next_steps.get(code, "")
-    taken = errors.BLOB_EXISTS.error(f"`{asked.name}` exists", where=where)
+    taken = errors.BlobExists(f"`{asked.name}` exists", where=where)
     if code in service.container_absent:
         what = f"the {service.container} `{asked.container}` does not exist"
-        return errors.STORAGE_ABSENT.error(what, where=where, next_step=next_step)
+        return errors.StorageAbsent(what, where=where, next_step=next_step)
     if code in service.taken or (code in service.locked and asked.writing):
         return taken
     # Azure deletes in batches, and of an error in a batch only the status is left.
     in_batch = _IN_BATCH.search(text) is not None
     if code in service.locked or (in_batch and status in (_CONFLICT, 412)):
-        return errors.BLOB_LOCKED.error(asked.what, where=where, why=why)
+        return errors.BlobLocked(asked.what, where=where, why=why)
     if in_batch and status in (401, 403):
-        return errors.STORAGE_DENIED.error(asked.what, where=where, why=why)
+        return errors.StorageDenied(asked.what, where=where, why=why)
     if code in service.archived:
         why = f"`{asked.name}` is in an archive class of the storage, probably because of a lifecycle rule"
-        return errors.STORAGE_ARCHIVED.error(asked.what, where=where, why=why)
+        return errors.StorageArchived(asked.what, where=where, why=why)
     if code in service.full or status == 507 or (status != 429 and is_about_quota(text)):
-        return errors.STORAGE_FULL.error(asked.what, where=where, why=why)
+        return errors.StorageFull(asked.what, where=where, why=why)
     if _NO_KEY in text:
         why = text.partition(_NO_KEY)[2].partition("\n")[0]
-        return errors.STORAGE_DENIED.error(asked.what, where=where, why=why, next_step=service.credentials)
+        return errors.StorageDenied(asked.what, where=where, why=why, next_step=service.credentials)
     if code in service.denied or isinstance(problem, PermissionDeniedError | UnauthenticatedError):
-        return errors.STORAGE_DENIED.error(asked.what, where=where, why=why, next_step=next_step)
+        return errors.StorageDenied(asked.what, where=where, why=why, next_step=next_step)
     if status == _NOT_IMPLEMENTED or code == "NotImplemented":
-        return errors.STORAGE_UNSUPPORTED.error(asked.what, where=where, why=why, next_step=next_step)
+        return errors.StorageUnsupported(asked.what, where=where, why=why, next_step=next_step)
     if code in service.busy or status in (408, 429) or status >= 500:
-        return errors.STORAGE_BUSY.error(asked.what, where=where, why=why)
+        return errors.StorageBusy(asked.what, where=where, why=why)
     if isinstance(problem, AlreadyExistsError) and asked.writing:
         # A failed precondition means that the name exists. Any other conflict means that another writer is active: try again.
-        return errors.STORAGE_BUSY.error(asked.what, where=where, why=why) if status == _CONFLICT else taken
+        return errors.StorageBusy(asked.what, where=where, why=why) if status == _CONFLICT else taken
     if isinstance(problem, FileNotFoundError) and (not code or code in service.blob_absent) and not asked.writing:
-        return errors.BLOB_NOT_FOUND.error(f"the object `{asked.name}` does not exist", where=where)
+        return errors.BlobNotFound(f"the object `{asked.name}` does not exist", where=where)
     if status == 0:
         return _unanswered(text, service, asked, why)
-    return errors.STORAGE_FAILED.error(asked.what, where=where, why=why, next_step=next_step)
+    return errors.StorageFailed(asked.what, where=where, why=why, next_step=next_step)
 
 
 def _unanswered(text: str, service: ServiceCodes, asked: Asked, why: str) -> errors.BackstayError:
@@ -99,23 +99,23 @@ def _unanswered(text: str, service: ServiceCodes, asked: Asked, why: str) -> err
     what, where = asked.what, asked.location
     if any(address in text for address in _ROLE_ADDRESSES):
         why = "no credentials were given, and this machine has no role"
-        return errors.STORAGE_DENIED.error(what, where=where, why=why, next_step=service.credentials)
+        return errors.StorageDenied(what, where=where, why=why, next_step=service.credentials)
     if "error sending request" in text:
         return _unconnected(text, asked, why)
     if "credential" in text.lower():
         why = "no credentials were given, and this machine has no role"
-        return errors.STORAGE_DENIED.error(what, where=where, why=why, next_step=service.credentials)
+        return errors.StorageDenied(what, where=where, why=why, next_step=service.credentials)
     if _NOT_A_STORAGE in text:
         why = "the server at this address answers, but not as a storage: it may be a web console or a proxy"
         next_step = "correct the endpoint in the location: it needs the address and port of the storage's API"
-        return errors.STORAGE_FAILED.error(what, where=where, why=why, next_step=next_step)
+        return errors.StorageFailed(what, where=where, why=why, next_step=next_step)
     if "incorrectly configured region" in text:
         why, next_step = "the bucket is in another region", "name its region in the location: `region=NAME`"
-        return errors.STORAGE_FAILED.error(what, where=where, why=why, next_step=next_step)
+        return errors.StorageFailed(what, where=where, why=why, next_step=next_step)
     if odd := re.search(r'object with invalid path: [^"\n]*"([^"\n]{1,200})"', text):
         why = f"the storage has an object of another program with an unreadable name: {odd[1]}"
-        return errors.STORAGE_NAME_UNREADABLE.error(what, where=where, why=why)
-    return errors.STORAGE_BROKEN_OFF.error(what, where=where, why=why)
+        return errors.StorageNameUnreadable(what, where=where, why=why)
+    return errors.StorageBrokenOff(what, where=where, why=why)
 
 
 def _unconnected(text: str, asked: Asked, why: str) -> errors.BackstayError:
@@ -127,9 +127,7 @@ def _unconnected(text: str, asked: Asked, why: str) -> errors.BackstayError:
         why, next_step = _CERTIFICATES.get(certificate[1], (f"its certificate was refused: {certificate[1]}", ""))
         if asked.has_authority and certificate[1] in _DESPITE_AUTHORITY:
             why, next_step = _DESPITE_AUTHORITY[certificate[1]]
-        return errors.STORAGE_CERTIFICATE.error(
-            asked.what, where=asked.location, why=f"{host}: {why}", next_step=next_step
-        )
+        return errors.StorageCertificate(asked.what, where=asked.location, why=f"{host}: {why}", next_step=next_step)
     next_step = ""
     if "dns error" in text:
         why = f"this host cannot resolve the name {host}"
@@ -146,7 +144,7 @@ def _unconnected(text: str, asked: Asked, why: str) -> errors.BackstayError:
         why, next_step = f"nothing listens at {host}", "correct the endpoint in the location, or start the storage"
     elif "InvalidContentType" in text:
         why, next_step = f"{host} does not use TLS", "write `http://` in the endpoint, or use the port with TLS"
-    return errors.STORAGE_UNREACHABLE.error(asked.what, where=asked.location, why=why, next_step=next_step)
+    return errors.StorageUnreachable(asked.what, where=asked.location, why=why, next_step=next_step)
 
 
 _NAMES = (

@@ -7,7 +7,7 @@ The credentials are searched in this order. The variables are those of Google's 
     if neither is set: the file that `gcloud auth application-default login` has written, else the service account of the
     machine or pod
 
-If an object is written twice within a second, Google may refuse the second write, which raises `STORAGE_BUSY`.
+If an object is written twice within a second, Google may refuse the second write, which raises `StorageBusy`.
 The parts of an interrupted upload may stay and cost money. A lifecycle rule of the bucket
 (AbortIncompleteMultipartUpload) deletes them.
 """
@@ -73,7 +73,7 @@ class GcsOptions:
 
 
 class GcsBlobStore(ObjectBlobStore):
-    """Objects below a prefix of one bucket. Raises `STORAGE_DENIED` for a credentials file that cannot be used."""
+    """Objects below a prefix of one bucket. Raises `StorageDenied` for a credentials file that cannot be used."""
 
     def __init__(self, options: GcsOptions) -> None:
         at = f" at {options.endpoint}" if options.endpoint else ""
@@ -91,7 +91,7 @@ class GcsBlobStore(ObjectBlobStore):
 def gcs_options(bucket: str, prefix: str, parameters: Mapping[str, str], environment: Mapping[str, str]) -> GcsOptions:
     """Read the options from a location and an environment.
 
-    Raises `LOCATION_INVALID`, and `STORAGE_DENIED` for an unreadable file.
+    Raises `LocationInvalid`, and `StorageDenied` for an unreadable file.
     """
     endpoint = parameters.get("endpoint", "")
     allow_http = is_plain_http(endpoint, parameters)
@@ -131,4 +131,4 @@ def _bucket(options: GcsOptions, *, retries: int) -> GCSStore:
         # The message does not repeat the text of obstore, which may contain secrets.
         why = "the file is neither a key of a service account nor a file from `gcloud auth application-default login`"
         what = "the credentials for Google cannot be used"
-        raise errors.STORAGE_DENIED.error(what, where=options.credentials_file, why=why) from problem
+        raise errors.StorageDenied(what, where=options.credentials_file, why=why) from problem

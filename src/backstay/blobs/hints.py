@@ -65,13 +65,13 @@ _OF_PROVIDERS = re.compile(
 
 
 def refuse_arn(text: str) -> None:
-    """Raise `LOCATION_INVALID` for the ARN of a bucket, as AWS' console shows it."""
+    """Raise `LocationInvalid` for the ARN of a bucket, as AWS' console shows it."""
     if found := _ARN.fullmatch(text):
         raise invalid("it is the ARN of a bucket", f"write `s3://{found[1]}`")
 
 
 def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
-    """Raise `LOCATION_INVALID` for a location in the syntax of another program, unless a file has this name."""
+    """Raise `LocationInvalid` for a location in the syntax of another program, unless a file has this name."""
     if os.path.lexists(text):
         return
     if (kind := text.partition(":")[0]) in _UNSUPPORTED and kind != text:
@@ -100,7 +100,7 @@ def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
 
 
 def refuse_server_as_bucket(text: str) -> None:
-    """Raise `LOCATION_INVALID` for a location such as `s3://s3.eu-west-1.amazonaws.com/bucket`."""
+    """Raise `LocationInvalid` for a location such as `s3://s3.eu-west-1.amazonaws.com/bucket`."""
     if meant := _with_own_scheme(text):
         raise invalid("it has the address of the server in place of the bucket", f"write `{meant}`")
 
@@ -208,13 +208,13 @@ def missing_directory(root: Path) -> errors.BackstayError:
     elif point := unmounted(root):
         why, step = not_mounted(point)
     elif root.name == location:
-        step = f"{errors.STORAGE_ABSENT.next_step}; if this is a name from a backstay.toml, add --config FILE"
-    return errors.STORAGE_ABSENT.error(what, where=location, why=why, next_step=step)
+        step = f"{errors.StorageAbsent.kind.next_step}; if this is a name from a backstay.toml, add --config FILE"
+    return errors.StorageAbsent(what, where=location, why=why, next_step=step)
 
 
 def missing_driver(scheme: str, requirement: str, problem: ImportError) -> errors.BackstayError:
     """The error for a location that begins with `scheme`. `requirement` is the package on PyPI."""
-    return errors.STORAGE_DRIVER_MISSING.error(
+    return errors.StorageDriverMissing(
         f"this host cannot use locations that begin with {scheme}://",
         why=f"the Python package `{problem.name}` is not installed",
         next_step=f"install the package: `{_install(requirement)}`",

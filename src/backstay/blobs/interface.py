@@ -107,8 +107,8 @@ class BlobStore(Protocol):
         `Features.synced_on_return` is YES, the content is durable when the call returns. After a retryable failure, the name
         may have the new content.
 
-        With `create_only`, an existing blob keeps its content and the call raises `BLOB_EXISTS`, if the store supports that
-        (`Features.create_refuses_existing`). Content of more than `Features.create_limit_bytes` raises `BLOB_TOO_LARGE`.
+        With `create_only`, an existing blob keeps its content and the call raises `BlobExists`, if the store supports that
+        (`Features.create_refuses_existing`). Content of more than `Features.create_limit_bytes` raises `BlobTooLarge`.
         Without `create_only`, the new content replaces the old content, and the call is idempotent.
         """
         ...
@@ -118,12 +118,12 @@ class BlobStore(Protocol):
 
         The request is sent when the caller asks for the first chunk, so errors are raised only then.
         If the range goes beyond the end, the stream is shorter, or empty. A stream that ends without an error is complete. Close
-        the stream or read it to its end to release its resources. Raises `BLOB_NOT_FOUND`.
+        the stream or read it to its end to release its resources. Raises `BlobNotFound`.
         """
         ...
 
     def stat(self, name: str) -> Blob:
-        """The size and time of the object `name`. Raises `BLOB_NOT_FOUND`."""
+        """The size and time of the object `name`. Raises `BlobNotFound`."""
         ...
 
     def list(self, prefix: str = "") -> Sequence[Blob]:
@@ -134,18 +134,18 @@ class BlobStore(Protocol):
         ...
 
     def delete(self, name: str) -> None:
-        """Delete `name`, if it exists. Idempotent. Raises `BLOB_LOCKED` if a lock has not expired."""
+        """Delete `name`, if it exists. Idempotent. Raises `BlobLocked` if a lock has not expired."""
         ...
 
     def lock(self, name: str, until: datetime) -> None:
         """Lock `name`, so that nobody can delete it before `until`. An existing lock is never shortened.
 
-        Raises `LOCK_UNSUPPORTED` if the store or this driver has no locks (`Features.locks`), and `BLOB_NOT_FOUND`.
+        Raises `LockUnsupported` if the store or this driver has no locks (`Features.locks`), and `BlobNotFound`.
         """
         ...
 
     def locked_until(self, name: str) -> datetime | None:
-        """The date on which the lock of `name` expires or has expired; None without a lock. Raises `LOCK_UNSUPPORTED`."""
+        """The date on which the lock of `name` expires or has expired; None without a lock. Raises `LockUnsupported`."""
         ...
 
     def close(self) -> None:
@@ -162,7 +162,7 @@ class StagedBlob(Protocol):
         ...
 
     def publish(self, name: str) -> None:
-        """Give the blob its name, durably. Raises `BLOB_EXISTS` if the name exists."""
+        """Give the blob its name, durably. Raises `BlobExists` if the name exists."""
         ...
 
     def close(self) -> None:
@@ -242,12 +242,12 @@ def may_contain(folder: str, prefix: str, after: str) -> bool:
 
 
 def check_name(name: str, *, is_foreign: bool = False) -> str:
-    """Return `name` if every store supports it. Raises `BLOB_NAME_INVALID`.
+    """Return `name` if every store supports it. Raises `BlobNameInvalid`.
 
     `is_foreign`: another program has chosen the name, so it may have any printable characters, such as the colons of a time.
     """
     if not is_name(name, is_foreign=is_foreign):
-        raise errors.BLOB_NAME_INVALID.error(f"`{name[:LONGEST_NAME]}` cannot be the name of an object in a storage")
+        raise errors.BlobNameInvalid(f"`{name[:LONGEST_NAME]}` cannot be the name of an object in a storage")
     return name
 
 
@@ -302,10 +302,10 @@ def file_content(path: Path) -> Callable[[], Iterator[bytes]]:
 
 
 def read_all(store: BlobStore, name: str, *, limit_bytes: int) -> bytes:
-    """The whole content of a small blob. Raises `BLOB_TOO_LARGE` if it has more than `limit_bytes`."""
+    """The whole content of a small blob. Raises `BlobTooLarge` if it has more than `limit_bytes`."""
     content = b"".join(store.get(name, length=limit_bytes + 1))
     if len(content) > limit_bytes:
-        raise errors.BLOB_TOO_LARGE.error(
+        raise errors.BlobTooLarge(
             f"the object `{name}` is larger than {limit_bytes} bytes",
             where=store.location,
             next_step="find out which program wrote this object: backstay never makes it so large",
@@ -328,21 +328,21 @@ def sorted_by_name(blobs: Iterable[Blob]) -> Sequence[Blob]:
 
 def not_found(store: Located, name: str) -> errors.BackstayError:
     """The error for a missing object."""
-    return errors.BLOB_NOT_FOUND.error(f"the object `{name}` does not exist", where=store.location)
+    return errors.BlobNotFound(f"the object `{name}` does not exist", where=store.location)
 
 
 def unlockable(store: BlobStore) -> errors.BackstayError:
     """The error of stores without locks."""
-    return errors.LOCK_UNSUPPORTED.error("this storage cannot lock objects against deletion", where=store.location)
+    return errors.LockUnsupported("this storage cannot lock objects against deletion", where=store.location)
 
 
 def locked(store: BlobStore, name: str, until: datetime) -> errors.BackstayError:
     """The error for a locked object."""
-    return errors.BLOB_LOCKED.error(
+    return errors.BlobLocked(
         f"the storage has locked `{name}` against deletion until {until:%Y-%m-%d %H:%M %Z}", where=store.location
     )
 
 
 def exists(store: BlobStore, name: str, why: str = "") -> errors.BackstayError:
     """The error for a name that exists."""
-    return errors.BLOB_EXISTS.error(f"`{name}` exists", where=store.location, why=why)
+    return errors.BlobExists(f"`{name}` exists", where=store.location, why=why)

@@ -133,7 +133,7 @@ class LocalStore:
                 chunk = os.pread(file.fileno(), min(CHUNK_BYTES, end - offset), offset)
                 if not chunk:
                     why = f"the file became shorter during the reading: it had {size} bytes, and now has {offset}"
-                    raise errors.STORAGE_BROKEN_OFF.error(f"cannot read `{name}`", where=self.location, why=why)
+                    raise errors.StorageBrokenOff(f"cannot read `{name}`", where=self.location, why=why)
                 offset += len(chunk)
                 yield chunk
 
@@ -286,21 +286,19 @@ class LocalStore:
         step = step_for(problem.errno)
         if isinstance(problem, RoomRefusedError):
             step = "make room on this disk, or move the backups to another one, and change their `location` in backstay.toml"
-            return errors.STORAGE_FULL.error(
-                f"not enough free space in `{where}`", where=where, why=why, next_step=step
-            )
+            return errors.StorageFull(f"not enough free space in `{where}`", where=where, why=why, next_step=step)
         if problem.errno in _FULL:
-            return errors.STORAGE_FULL.error(what, where=where, why=why)
+            return errors.StorageFull(what, where=where, why=why)
         if problem.errno in _DENIED:
             step = step or "run the command with sudo, or as a user who may read and write in this directory"
-            return errors.STORAGE_DENIED.error(what, where=where, why=why, next_step=step)
+            return errors.StorageDenied(what, where=where, why=why, next_step=step)
         if problem.errno in (errno.EEXIST, errno.EISDIR):
             return exists(self, name)
         if problem.errno in (*_NOTHING_THERE, errno.ELOOP):
             if not file_status.is_dir(self._root):
                 return self._missing_root()
             return not_found(self, name)
-        return errors.STORAGE_FAILED.error(what, where=where, why=why, next_step=step)
+        return errors.StorageFailed(what, where=where, why=why, next_step=step)
 
 
 class LocalBlob:

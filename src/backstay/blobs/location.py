@@ -87,7 +87,7 @@ class Location:
 
 
 def parse_location(text: str, *, has_foreign_names: bool = False) -> Location:
-    """Parse a location. Raises `LOCATION_INVALID`."""
+    """Parse a location. Raises `LocationInvalid`."""
     try:
         return _parsed(text, has_foreign_names)
     except errors.BackstayError as problem:
@@ -158,8 +158,8 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
 def open_store(location: str | Location, environment: Mapping[str, str]) -> BlobStore:
     """The store at `location`, with credentials from `environment`.
 
-    Does not connect yet, so an unreachable store fails at the first call. Raises `LOCATION_INVALID`,
-    `STORAGE_DRIVER_MISSING`, and `STORAGE_DENIED` for a key file that cannot be used.
+    Does not connect yet, so an unreachable store fails at the first call. Raises `LocationInvalid`,
+    `StorageDriverMissing`, and `StorageDenied` for a key file that cannot be used.
     """
     where = parse_location(location) if isinstance(location, str) else location
     if where.scheme == "file":
@@ -188,12 +188,12 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
     if bool(key) != bool(secret):
         given, other = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"
         given, other = (given, other) if key else (other, given)
-        raise errors.STORAGE_DENIED.error(
+        raise errors.StorageDenied(
             f"{given} is set, but {other} is not", where=str(where), next_step=f"set {other} too, or unset {given}"
         )
     if not (key.isascii() and key.isprintable()):
         why = "it contains a character that no access key has"
-        raise errors.STORAGE_DENIED.error(
+        raise errors.StorageDenied(
             "AWS_ACCESS_KEY_ID is invalid",
             where=str(where),
             why=why,
@@ -297,7 +297,7 @@ def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool
 def _account() -> pwd.struct_passwd:
     """The account of this process, because a systemd unit has neither HOME nor USER.
 
-    Raises `LOCATION_INVALID` for a user id without a name.
+    Raises `LocationInvalid` for a user id without a name.
     """
     try:
         return pwd.getpwuid(os.geteuid())

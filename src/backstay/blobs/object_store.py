@@ -114,7 +114,7 @@ class ObjectBlobStore:
             return len(beginning)
         if create_only:
             why = f"this storage offers protection against overwriting only for uploads of up to {SINGLE_REQUEST_BYTES} bytes"
-            raise errors.BLOB_TOO_LARGE.error(f"cannot create `{name}`", where=self.location, why=why)
+            raise errors.BlobTooLarge(f"cannot create `{name}`", where=self.location, why=why)
         return self._put_large(name, content, chain((beginning,), rest))
 
     def _put_large(self, name: str, content: Content, stream: Iterator[Bytes]) -> int:
@@ -138,7 +138,7 @@ class ObjectBlobStore:
             )
         except _FAILURES as problem:
             error = self._error(problem, name, verb="write")
-            if not conditional or error.kind is not errors.STORAGE_UNSUPPORTED:
+            if not conditional or not isinstance(error, errors.StorageUnsupported):
                 raise error from problem
             self._has_conditions = False
             self._put_at_once(name, path, content, create_only=True)
@@ -180,7 +180,7 @@ class ObjectBlobStore:
             raise self._error(problem, name, verb="write") from problem
         if (found := self.stat(name).size) != size:
             why = f"{size} bytes were sent, but the object in the storage has {found}"
-            raise errors.STORAGE_BROKEN_OFF.error(f"cannot write `{name}`", where=self.location, why=why)
+            raise errors.StorageBrokenOff(f"cannot write `{name}`", where=self.location, why=why)
         return size
 
     def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
@@ -210,7 +210,7 @@ class ObjectBlobStore:
             raise self._error(problem, name) from problem
         if missing:
             why = f"the storage ended its answer {missing} bytes too early"
-            raise errors.STORAGE_BROKEN_OFF.error(f"cannot read `{name}`", where=self.location, why=why)
+            raise errors.StorageBrokenOff(f"cannot read `{name}`", where=self.location, why=why)
 
     def stat(self, name: str) -> Blob:
         path = self._path(name)
@@ -265,7 +265,7 @@ class ObjectBlobStore:
             within(RESPONSE_SECONDS, lambda: obstore.delete(self._bucket, path))
         except _FAILURES as problem:
             error = self._error(problem, name, verb="delete")
-            if error.kind is not errors.BLOB_NOT_FOUND:
+            if not isinstance(error, errors.BlobNotFound):
                 raise error from problem
 
     def lock(self, name: str, until: datetime) -> None:
@@ -291,7 +291,7 @@ class ObjectBlobStore:
     def _error(self, problem: Exception, name: str, *, verb: str = "read") -> errors.BackstayError:
         what = f"cannot {verb} `{name}`" if name else f"cannot list the {self._service.container}"
         if isinstance(problem, RequestTimeoutError):
-            return errors.STORAGE_UNREACHABLE.error(what, where=self.location, why=str(problem))
+            return errors.StorageUnreachable(what, where=self.location, why=str(problem))
         asked = Asked(what, self.location, self._name, name, writing=verb == "write", has_authority=self._has_authority)
         return refusal(problem, self._service, asked)
 

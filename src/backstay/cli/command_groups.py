@@ -151,7 +151,7 @@ class Command(click.Command):
                 ctx.params = options
                 return self._run(ctx)
             explain_source(problem, ctx, ctx.meta.get(_TYPED_WORDS, ()))
-            if problem.next_step == errors.USAGE.next_step:  # the error has no more specific next step
+            if problem.next_step == errors.Usage.kind.next_step:  # the error has no more specific next step
                 problem.next_step = f"see `{ctx.command_path} --help`"
             raise
 

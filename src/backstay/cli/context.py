@@ -73,13 +73,13 @@ class Call:
             progress.finish()
 
     def confirm(self, question: str) -> None:
-        """Ask the user, unless --yes was given. Raises `INTERRUPTED` if the answer is not yes, or if there is no answer."""
+        """Ask the user, unless --yes was given. Raises `Interrupted` if the answer is not yes, or if there is no answer."""
         if self.yes:
             return
         try:
             click.confirm(question, abort=True, err=True)
         except click.Abort:
-            raise errors.INTERRUPTED.error(
+            raise errors.Interrupted(
                 "the command stopped, because you did not confirm with yes",
                 next_step="" if sys.stdin.isatty() else "run the command again; in a script, add --yes",
             ) from None

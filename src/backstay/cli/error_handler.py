@@ -45,30 +45,30 @@ class EtcdctlFailure(click.ClickException):
 
 
 _CREDENTIALS = (errors.CredentialsInvalid, errors.CredentialsUnreadable)
-_KIND_BY_ERRNO: Mapping[int, errors.ErrorKind] = {
-    errno.ENOENT: errors.SOURCE_NOT_FOUND,
-    errno.EACCES: errors.SOURCE_UNREADABLE,
-    errno.EPERM: errors.SOURCE_UNREADABLE,
-    errno.EEXIST: errors.TARGET_EXISTS,
-    errno.ENOTEMPTY: errors.TARGET_EXISTS,
-    errno.EROFS: errors.TARGET_UNWRITABLE,
-    errno.ENOSPC: errors.TARGET_FULL,
-    errno.EDQUOT: errors.TARGET_FULL,
-    errno.ECONNREFUSED: errors.ENDPOINT_UNREACHABLE,
-    errno.EHOSTUNREACH: errors.ENDPOINT_UNREACHABLE,
-    errno.ENETUNREACH: errors.ENDPOINT_UNREACHABLE,
-    errno.ETIMEDOUT: errors.DEADLINE_EXCEEDED,
-    errno.ECONNRESET: errors.STREAM_BROKEN,
+_KIND_BY_ERRNO: Mapping[int, type[errors.BackstayError]] = {
+    errno.ENOENT: errors.SourceNotFound,
+    errno.EACCES: errors.SourceUnreadable,
+    errno.EPERM: errors.SourceUnreadable,
+    errno.EEXIST: errors.TargetExists,
+    errno.ENOTEMPTY: errors.TargetExists,
+    errno.EROFS: errors.TargetUnwritable,
+    errno.ENOSPC: errors.TargetFull,
+    errno.EDQUOT: errors.TargetFull,
+    errno.ECONNREFUSED: errors.EndpointUnreachable,
+    errno.EHOSTUNREACH: errors.EndpointUnreachable,
+    errno.ENETUNREACH: errors.EndpointUnreachable,
+    errno.ETIMEDOUT: errors.DeadlineExceeded,
+    errno.ECONNRESET: errors.StreamBroken,
 }
 
 _SECRET_KEY = re.compile(r"AGE-SECRET-KEY-1\w|PRIVATE KEY-----")
-_ABOUT_FILES = (errors.SOURCE_UNREADABLE, errors.TARGET_UNWRITABLE, errors.INPUT_OUTPUT)
+_ABOUT_FILES = (errors.SourceUnreadable, errors.TargetUnwritable, errors.InputOutput)
 _UNDECODED = "surrogates not allowed"
 """Part of Python's error message for an argument that is not UTF-8. Only paths may contain such bytes."""
 
 
 def describe(failure: BaseException) -> BackstayError:
-    """Convert `failure` into a declared error. A defect becomes `errors.UNEXPECTED`."""
+    """Convert `failure` into a declared error. A defect becomes `errors.Unexpected`."""
     if isinstance(failure, EtcdctlFailure) and isinstance(failure.__cause__, BackstayError):
         return failure.__cause__
     if isinstance(failure, BackstayError):
@@ -76,24 +76,22 @@ def describe(failure: BaseException) -> BackstayError:
     if isinstance(failure, click.ClickException):
         return _usage(failure)
     if isinstance(failure, click.Abort):  # Ctrl-C or Ctrl-D at a prompt; `Call.confirm` raises another error
-        return errors.INTERRUPTED.error("the command stopped, because you did not answer its question")
+        return errors.Interrupted("the command stopped, because you did not answer its question")
     if isinstance(failure, KeyboardInterrupt):
-        return errors.INTERRUPTED.error("interrupted", why=str(failure))
+        return errors.Interrupted("interrupted", why=str(failure))
     if is_out_of_memory(failure):
         return memory_error()
     if isinstance(failure, OSError):
-        kind = _KIND_BY_ERRNO.get(failure.errno or 0, errors.INPUT_OUTPUT)
+        kind = _KIND_BY_ERRNO.get(failure.errno or 0, errors.InputOutput)
         names = [str(name) for name in (failure.filename, failure.filename2) if name is not None]
         what, step = failure.strerror or str(failure) or type(failure).__name__, step_for(failure.errno)
-        return kind.error(what, where=", ".join(names), next_step=step if kind in _ABOUT_FILES else "")
+        return kind(what, where=", ".join(names), next_step=step if kind in _ABOUT_FILES else "")
     if isinstance(failure, UnicodeEncodeError) and failure.reason == _UNDECODED:
         text = failure.object.encode("utf-8", "backslashreplace").decode()
-        return errors.USAGE.error(
+        return errors.Usage(
             f"`{text}` has bytes that are not UTF-8", next_step="type the argument again, or set the terminal to UTF-8"
         )
-    return errors.UNEXPECTED.error(
-        f"unexpected {type(failure).__name__}", where=_innermost_line(failure), why=str(failure)
-    )
+    return errors.Unexpected(f"unexpected {type(failure).__name__}", where=_innermost_line(failure), why=str(failure))
 
 
 def exit_status(failure: BaseException, command: click.Command | None) -> int:
@@ -126,7 +124,7 @@ def wants_json(
 def log_failure(failure: BaseException) -> None:
     """Write the error to the diagnostic log. For a defect, log the stack instead of the text, which may quote a value."""
     error = describe(failure)
-    if error.kind is errors.UNEXPECTED:
+    if isinstance(error, errors.Unexpected):
         stack = [
             f"{PurePath(frame.filename).name}:{frame.lineno}" for frame in traceback.extract_tb(failure.__traceback__)
         ]
@@ -151,10 +149,10 @@ def render(
     if isinstance(failure, EtcdctlFailure) and not as_json:
         return f"Error: {escape_message(failure.message)}"
     error = describe(failure)
-    trace = "".join(traceback.format_exception(failure)) if error.kind is errors.UNEXPECTED else ""
+    trace = "".join(traceback.format_exception(failure)) if isinstance(error, errors.Unexpected) else ""
     if as_json:
         return _json(error, status, trace, log)
-    if is_brief and error.kind is errors.INTERRUPTED and not error.why and error.next_step == error.kind.next_step:
+    if is_brief and isinstance(error, errors.Interrupted) and not error.why and error.next_step == error.kind.next_step:
         return f"{error.what[:1].upper()}{error.what[1:]}."
     lines = [f"Error: {_indented(error.what)}"]
     where = "" if is_brief and isinstance(failure, click.UsageError) else error.where
@@ -163,7 +161,7 @@ def render(
             lines += [f"  {label}: {_indented(text)}"]
     if log is not None:
         lines.append(f"  log: {log}")
-    if not (is_brief and error.kind is errors.USAGE):
+    if not (is_brief and isinstance(error, errors.Usage)):
         lines.append(f"  code: {error.kind.code} ({suggest(OWN, 'backstay explain {}', error.kind.code)})")
     if with_details:
         lines += [escape_message(text.rstrip("\n")) for text in (error.details, trace) if text]
@@ -198,16 +196,16 @@ def _usage(failure: click.ClickException) -> BackstayError:
     message = failure.format_message().rstrip(".")
     ctx = failure.ctx if isinstance(failure, click.UsageError) else None
     if isinstance(failure, click.FileError):
-        return errors.SOURCE_UNREADABLE.error(message, where=failure.ui_filename)
+        return errors.SourceUnreadable(message, where=failure.ui_filename)
     path = ctx.command_path if ctx is not None else "backstay"
     if _SECRET_KEY.search(message):  # as after `--identity $(cat operator.key)`
-        return errors.USAGE.error(
+        return errors.Usage(
             "the command line contains a private key",
             where=path,
             next_step="write only the name of the key file, as in `--identity operator.key`",
         )
     example = _first_example(ctx.command) if ctx is not None and isinstance(failure, click.MissingParameter) else ""
-    return errors.USAGE.error(
+    return errors.Usage(
         message, where=path, next_step=f"{f'type for example `{example}`, or ' if example else ''}see `{path} --help`"
     )
 
@@ -226,9 +224,9 @@ def _etcd_status(failure: BaseException, error: BackstayError, statuses: ExitSta
         return statuses.of(Failure.ARGUMENTS if missing_argument else Failure.FLAGS)
     if isinstance(failure, click.BadParameter | click.NoSuchOption | click.BadOptionUsage):
         return statuses.of(Failure.FLAGS)
-    if error.kind is errors.USAGE:
+    if isinstance(error, errors.Usage):
         return statuses.of(Failure.ARGUMENTS)
-    if error.kind is errors.INTERRUPTED:
+    if isinstance(error, errors.Interrupted):
         return statuses.of(Failure.INTERRUPTED)
     if isinstance(error, _CREDENTIALS):
         return statuses.of(Failure.CREDENTIALS)

@@ -46,7 +46,7 @@ _VARIABLES = re.compile(
 """The variables of backstay, without `BACKSTAY_`."""
 _OF_SERVICES = re.compile(r"SERVICE_|PORT")
 """Kubernetes sets variables such as BACKSTAY_SERVICE_HOST in every pod if a Service has the name `backstay`."""
-_NEEDS_VARIABLES = (errors.STORAGE_DENIED, errors.KEY_UNAVAILABLE)
+_NEEDS_VARIABLES = (errors.StorageDenied, errors.KeyUnavailable)
 
 
 def unknown_command(ctx: click.Context, name: str, paths: Iterable[str]) -> click.UsageError:
@@ -114,13 +114,13 @@ def extra_argument(problem: click.UsageError, command: click.Command) -> click.U
 
 def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Sequence[Word]) -> None:
     """Add a hint if a SOURCE that was not found is a misspelled repository, or the type that users of kubectl write first."""
-    if problem.kind is errors.RESOURCE_UNKNOWN and (word := ctx.meta.get(GUESSED_TYPE)):
+    if isinstance(problem, errors.ResourceUnknown) and (word := ctx.meta.get(GUESSED_TYPE)):
         problem.next_step = advice(
             "{}\n`{}` was taken for a type, because no file and no repository has that name",
             problem.next_step,
             word,
         )
-    if problem.kind is not errors.SOURCE_NOT_FOUND or not re.fullmatch(r"[a-z][\w-]*", problem.where):
+    if not isinstance(problem, errors.SourceNotFound) or not re.fullmatch(r"[a-z][\w-]*", problem.where):
         return
     environment = (ctx.find_object(Invocation) or Invocation()).environment
     try:
@@ -141,7 +141,7 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
 
 def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
     """The saved files that have a credential of the refused kind. A storage names the origin in its own error."""
-    is_of_etcd = kind is errors.AUTHENTICATION_FAILED
+    is_of_etcd = kind is errors.AuthenticationFailed
     names = ("BACKSTAY_PASSWORD",) if is_of_etcd else (*CREDENTIALS["vault-transit"], "AWS_SECRET_ACCESS_KEY")
     for file in sorted(file_status.glob(host_root(environment) / "etc/backstay", "*.env")):
         saved = with_saved_variables({}, [file])
@@ -163,7 +163,7 @@ def remarks(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[
         )
         hint = f": did you mean BACKSTAY_{near[0]}?" if near else ""
         yield f"the variable {name} has no effect{hint}"
-    if kind in (errors.AUTHENTICATION_FAILED, errors.KEY_SERVICE_DENIED):
+    if kind in (errors.AuthenticationFailed, errors.KeyServiceDenied):
         yield from _origins(environment, kind)
     if environment.get("SUDO_USER") and kind in _NEEDS_VARIABLES:
         yield "`sudo` does not pass on the variables of your shell, unless you write `sudo --preserve-env=NAME,NAME`"

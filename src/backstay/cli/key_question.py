@@ -33,7 +33,7 @@ def ask_for_standard_input(options: Mapping[str, Any]) -> None:
     if unread.isdisjoint(STANDARD_INPUT) or not sys.stdin.isatty():
         return
     if (key := _ask_for_key()) is None:
-        raise errors.INTERRUPTED.error("no key was given")
+        raise errors.Interrupted("no key was given")
     replace_standard_input(key)
 
 

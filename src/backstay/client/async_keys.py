@@ -28,7 +28,7 @@ class AsyncKeys:
     ) -> Value | dict[str, Value] | dict[bytes, Value] | None:
         """The value of a key, or None if the key is missing. With `prefix`: a dictionary of all keys that begin with `prefix`.
 
-        `revision` reads an older state. Raises `REVISION_COMPACTED` if etcd no longer has that revision.
+        `revision` reads an older state. Raises `RevisionCompacted` if etcd no longer has that revision.
         """
         first, _ = bounds(name, prefix)
         if prefix is None:

@@ -56,7 +56,7 @@ class AsyncLock(AsyncContextDecorator):
 
     async def _take(self, wait: float | None) -> None:
         if self._is_in_use:
-            raise errors.USAGE.error("this lock object is in use", next_step="release it, or call lock() once more")
+            raise errors.Usage("this lock object is in use", next_step="release it, or call lock() once more")
         self._is_in_use = True
         self._winner = None
         session = AsyncSession(self._client, ttl_seconds=self._ttl)
@@ -76,7 +76,7 @@ class AsyncLock(AsyncContextDecorator):
     @property
     def _candidate(self) -> AsyncCandidate:
         if self._winner is None:
-            raise errors.USAGE.error("the lock was not acquired", next_step="use a `with` block, or call acquire()")
+            raise errors.Usage("the lock was not acquired", next_step="use a `with` block, or call acquire()")
         return self._winner
 
     def is_held(self) -> Held:
@@ -105,5 +105,5 @@ class AsyncLeadership(AsyncLock):
     """An election that this program has won. It is held and lost like a lock."""
 
     async def proclaim(self, value: Text) -> None:
-        """Change the value that the others see. Raises `SESSION_ENDED` if this program is no longer the leader."""
+        """Change the value that the others see. Raises `SessionEnded` if this program is no longer the leader."""
         await self._candidate.proclaim(as_bytes(value, "value"))

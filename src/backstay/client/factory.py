@@ -23,7 +23,7 @@ def connect(
 
     Missing arguments come from the environment, as for `etcdctl` (`ETCDCTL_ENDPOINTS`, ...) and `backstay` (`BACKSTAY_ENDPOINTS`,
     ...). Without any address, the client uses the etcd of this host. `ca`, `cert` and `key` are files;
-    `timeout` is in seconds, for one call. The client connects at the first call. Raises `USAGE` and `NO_ETCD_FOUND`.
+    `timeout` is in seconds, for one call. The client connects at the first call. Raises `Usage` and `NoEtcdFound`.
     """
     return Etcd(_options(address, user, password, ca, cert, key, timeout))
 

@@ -55,7 +55,7 @@ class Etcd(Keys, Closing):
 
         No other client can hold the lock at the same time, not even with `etcdctl lock`. If this program crashes, etcd releases
         the lock within `ttl` seconds. The block waits for at most `wait` seconds, then raises `WaitTimeout`. It raises
-        `SESSION_ENDED` if the lease of this client ends during the wait.
+        `SessionEnded` if the lease of this client ends during the wait.
         """
         return Lock(self.raw, as_bytes(name, "key"), ttl=lease_seconds(seconds, ttl), wait=wait)
 

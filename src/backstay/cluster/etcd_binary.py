@@ -51,12 +51,12 @@ class EtcdProgram:
 def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -> EtcdProgram | None:
     """The etcd at `named`, else the first etcd that works in `search_path` (written like $PATH), `also` or the usual places.
 
-    Raises `ETCD_PROGRAM_MISSING` only if `named` is given and does not run.
+    Raises `EtcdProgramMissing` only if `named` is given and does not run.
     """
     if named is not None:
         program = probe(named)
         if program is None:
-            raise errors.ETCD_PROGRAM_MISSING.error(
+            raise errors.EtcdProgramMissing(
                 f"`{named}` is not an etcd program that runs on this machine",
                 where=str(named),
                 why="it is a script that starts a container, or an etcd with its own settings"

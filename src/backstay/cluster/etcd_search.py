@@ -45,7 +45,7 @@ _PLACES_IN_IMAGES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/bitnami/etcd/
 
 
 def find_etcd_on(host: Host, named: Path | None, search_path: str) -> EtcdProgram | None:
-    """The etcd at `named`, else the first one of `host` that runs. Raises `ETCD_PROGRAM_MISSING` only if `named` does not run."""
+    """The etcd at `named`, else the first one of `host` that runs. Raises `EtcdProgramMissing` only if `named` does not run."""
     if named is not None:
         return find_etcd(named, search_path)
     found = discover(host.root)

@@ -34,7 +34,7 @@ def agreed(
 ) -> HashPromise | None:
     """The HashKV that all members have; None if the store answers only requests with a user.
 
-    `clients` has a client for the name of each member. Raises `MEMBERS_DISAGREE` if after `AGREE_SECONDS` the members still differ
+    `clients` has a client for the name of each member. Raises `MembersDisagree` if after `AGREE_SECONDS` the members still differ
     from each other or from `promise`.
     """
     problem: BackstayError | None = None
@@ -54,11 +54,11 @@ def agreed(
         why = ", ".join(
             f"{name} has HashKV {answer.hash} at revision {answer.revision}" for name, answer in answers.items()
         )
-    elif problem.kind is errors.REVISION_FUTURE:
+    elif isinstance(problem, errors.RevisionFuture):
         why = f"{problem.where} does not have the newest revisions"
     else:
         raise problem
-    raise errors.MEMBERS_DISAGREE.error(
+    raise errors.MembersDisagree(
         "the members of this cluster do not have the same data",
         where=where,
         why=why

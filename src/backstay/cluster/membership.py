@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from backstay import errors
-from backstay.errors import BackstayError, ErrorKind
+from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import Member
 from backstay.runtime.clock import Clock
@@ -38,7 +38,7 @@ class Membership:
     client: Client
     clock: Clock
     where: str
-    refusal: ErrorKind = errors.CLUSTER_NOT_READY
+    refusal: type[errors.BackstayError] = errors.ClusterNotReady
 
     def ask[T](self, request: Callable[[], T]) -> T:
         """The answer to a request that is safe to repeat. A cluster is slow while it elects a leader or copies to a learner."""
@@ -82,7 +82,7 @@ class Membership:
             look()
             learner = self.at(peer_urls)
             if learner is None:
-                raise self.refusal.error(f"somebody has removed {name} from the cluster", where=self.where)
+                raise self.refusal(f"somebody has removed {name} from the cluster", where=self.where)
             if learner.is_learner:
                 self.client.cluster.promote(learner.member_id)
 
@@ -158,4 +158,4 @@ class Membership:
                 except _WORTH_ANOTHER_TRY as problem:
                     why = problem.why or problem.what
             if moves() == position:
-                raise self.refusal.error(f"{what} failed", where=self.where, why=why)
+                raise self.refusal(f"{what} failed", where=self.where, why=why)

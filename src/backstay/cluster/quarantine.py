@@ -68,7 +68,7 @@ def quarantined(
 ) -> Iterator[QuarantinedEtcd]:
     """Start `program` on `data_dir` and wait until it answers.
 
-    Raises `ETCD_DOES_NOT_START` if etcd refuses the data, `MEMORY_EXHAUSTED` if it lacks memory, and `DRILL_ABORTED` if it is too
+    Raises `EtcdDoesNotStart` if etcd refuses the data, `MemoryExhausted` if it lacks memory, and `DrillAborted` if it is too
     slow, or ends for another reason.
     """
     begun = clock.monotonic()
@@ -78,14 +78,14 @@ def quarantined(
         try:
             options = ConnectionOptions.of([f"unix://{sockets / _CLIENTS}"])
             if not _wait(process, options, clock, timeout):
-                raise errors.DEADLINE_EXCEEDED.error(f"no answer within {timeout:.0f} seconds")
+                raise errors.DeadlineExceeded(f"no answer within {timeout:.0f} seconds")
             yield QuarantinedEtcd(options, program.version, clock.monotonic() - begun)
         except BackstayError as problem:
             if (status := _exit_status(process)) is not None:
                 raise _error_of_exit(status, log_path, f"etcd {program.version}", data_dir) from problem
             if isinstance(problem, errors.DeadlineExceeded):
                 what = "the etcd that tests the restored data did not answer in time"
-                raise errors.DRILL_ABORTED.error(what, why=problem.why or problem.what) from problem
+                raise errors.DrillAborted(what, why=problem.why or problem.what) from problem
             raise
         finally:
             _stop(process)
@@ -99,16 +99,16 @@ def _error_of_exit(status: int, log_path: Path, etcd: str, data_dir: Path) -> Ba
     last_words = log_tail(log_path)
     if status in (KILLED, -signal.SIGKILL):  # we have asked the kernel to take this etcd first
         what = "the etcd that tests the restored data was killed, probably for lack of memory"
-        return errors.MEMORY_EXHAUSTED.error(what, next_step=MORE_MEMORY)
+        return errors.MemoryExhausted(what, next_step=MORE_MEMORY)
     log = log_path.read_text("utf-8", "replace") if file_status.exists(log_path) else ""
     if found := _LACK_OF_MEMORY.search(log):
         what = "the etcd that tests the restored data ran out of memory"
-        return errors.MEMORY_EXHAUSTED.error(what, why=found[0], next_step=MORE_MEMORY)
+        return errors.MemoryExhausted(what, why=found[0], next_step=MORE_MEMORY)
     refusals = _REFUSAL.findall(log)
     if refusals and not any(map(_TROUBLE_OF_HOST.search, refusals)):
         what = f"{etcd} does not start with the data in `{data_dir}`"
-        return errors.ETCD_DOES_NOT_START.error(what, where=str(log_path), why=last_words)
-    return errors.DRILL_ABORTED.error(f"{etcd} has ended before it had tested the restored data", why=last_words)
+        return errors.EtcdDoesNotStart(what, where=str(log_path), why=last_words)
+    return errors.DrillAborted(f"{etcd} has ended before it had tested the restored data", why=last_words)
 
 
 def _exit_status(process: subprocess.Popen[bytes]) -> int | None:
@@ -157,7 +157,7 @@ def _wait(process: subprocess.Popen[bytes], options: ConnectionOptions, clock: C
             try:
                 client.kv.range(b"health", keys_only=True, timeout_seconds=2.0)
             except BackstayError as problem:
-                if problem.kind in (errors.PERMISSION_DENIED, errors.AUTHENTICATION_FAILED):
+                if isinstance(problem, errors.PermissionDenied | errors.AuthenticationFailed):
                     return True
                 continue
             return True

@@ -38,10 +38,10 @@ class Reading:
     mistakes: tuple[Mistake, ...]
 
     def require(self, file: str) -> Configuration:
-        """The configuration; raises `CONFIGURATION_INVALID`, which names every mistake in `file`."""
+        """The configuration; raises `ConfigurationInvalid`, which names every mistake in `file`."""
         if self.configuration is None:
             count = len(self.mistakes)
-            raise errors.CONFIGURATION_INVALID.error(
+            raise errors.ConfigurationInvalid(
                 f"the configuration file has {counted(count, 'mistake')}",
                 where=f"{file}:{self.mistakes[0].line}",
                 why="\n".join(mistake.text(file) for mistake in self.mistakes),
@@ -58,7 +58,7 @@ def check_file(path: Path) -> Reading:
 
 
 def load(path: Path) -> Configuration:
-    """The configuration in a file; raises `CONFIGURATION_INVALID`, and `OSError`."""
+    """The configuration in a file; raises `ConfigurationInvalid`, and `OSError`."""
     return read_file(path).require(str(path))
 
 

@@ -29,7 +29,7 @@ def candidates(environment: Mapping[str, str], directory: Path) -> tuple[Path, .
 
 
 def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
-    """The configuration file; `named` is the value of `--config`, or empty. Raises `CONFIGURATION_NOT_FOUND`."""
+    """The configuration file; `named` is the value of `--config`, or empty. Raises `ConfigurationNotFound`."""
     for text, origin in ((named, "--config"), (environment.get(VARIABLE, ""), VARIABLE)):
         if text:
             path = directory / text
@@ -44,19 +44,19 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
                 )
                 if os.path.isfile(path / NAME):
                     step = f"name the file in it: `{fragment('{}', path / NAME)}`"
-                raise errors.CONFIGURATION_NOT_FOUND.error(
+                raise errors.ConfigurationNotFound(
                     f"`{text}` is a directory, not a configuration file",
                     where=whole,
                     why=f"{origin} names this directory",
                     next_step=step,
                 )
             if _is_hidden(path):
-                raise errors.CONFIGURATION_NOT_FOUND.error(
+                raise errors.ConfigurationNotFound(
                     f"this user may not read the directory of the configuration file `{text}`",
                     where=whole,
                     next_step=_AS_ROOT,
                 )
-            raise errors.CONFIGURATION_NOT_FOUND.error(
+            raise errors.ConfigurationNotFound(
                 f"the configuration file `{text}` does not exist",
                 where=whole,
                 why=f"{origin} names this file",
@@ -69,14 +69,14 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
             return path
     hidden = [place for place in paths if _is_hidden(place)]
     if own := _of_sudo_user(environment):
-        raise errors.CONFIGURATION_NOT_FOUND.error(
+        raise errors.ConfigurationNotFound(
             "backstay found no configuration file for root",
             where=str(paths[0]),
             why=f"`{own}` is in the home directory of {environment['SUDO_USER']}, but under `sudo` backstay searches the home "
             "directory of root",
             next_step=f"add `{fragment('--config {}', own)}`",
         )
-    raise errors.CONFIGURATION_NOT_FOUND.error(
+    raise errors.ConfigurationNotFound(
         "backstay found no configuration file",
         where=str(hidden[0] if hidden else paths[0]),
         why=f"this user may not read the directory `{hidden[0].parent}`"

@@ -116,14 +116,14 @@ class Visit:
         return self.query.get(name, "")
 
     def revision(self, name: str) -> int:
-        """A revision in the query; 0 if it is missing. Raises `USAGE`."""
+        """A revision in the query; 0 if it is missing. Raises `Usage`."""
         return self.number(name, "a revision")
 
     def number(self, name: str, what: str = "a number") -> int:
-        """A whole number in the query; 0 if it is missing. Raises `USAGE`, with `what` in its text."""
+        """A whole number in the query; 0 if it is missing. Raises `Usage`, with `what` in its text."""
         text = self.given(name)
         if text and not (text.isascii() and text.isdigit() and len(text) < 20):
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"`{text}` is not {what}",
                 where=name,
                 next_step=f"write a whole number after `{name}=` in the address",
@@ -149,7 +149,7 @@ class Visit:
 
     @property
     def latest_backup(self) -> Moment:
-        """The latest backup, without the archived changes after it. Raises `POINT_NOT_FOUND`."""
+        """The latest backup, without the archived changes after it. Raises `PointNotFound`."""
         return Moment.of(self._require_backups()[-1])
 
     def remark(self, *sentences: str) -> None:
@@ -388,7 +388,7 @@ class Visit:
     def _require_backups(self) -> Sequence[Backup]:
         if backups := self.site.backups(self.dataset):
             return backups
-        raise errors.POINT_NOT_FOUND.error(
+        raise errors.PointNotFound(
             "the repository does not contain a backup yet",
             where=self.dataset.source,
             next_step=advice("make the first backup with `backstay backup REPO`"),
@@ -439,7 +439,7 @@ class Visit:
         with self.state(moment) as state:
             revision = dated_revision(state.objects, wanted, self.site.clock.now())
         if revision is None:
-            raise problem or errors.POINT_NOT_FOUND.error(
+            raise problem or errors.PointNotFound(
                 f"no revision of `{self.dataset.name}` is known for the time `{wanted}`",
                 next_step="go back to the previous page, and choose a revision on the scale at its top",
             )

@@ -97,11 +97,11 @@ class Console:
         """The commands whose output is being sent, or which are just ending."""
 
     async def listen(self, port: int) -> int:
-        """Begin to listen; returns the port. 0 is any free port. Raises `LISTENING_FAILED`."""
+        """Begin to listen; returns the port. 0 is any free port. Raises `ListeningFailed`."""
         try:
             listener = socket.create_server((HOST, port))
         except OSError as problem:
-            raise errors.LISTENING_FAILED.error(
+            raise errors.ListeningFailed(
                 f"port {port} cannot be used",
                 where=f"{HOST}:{port}",
                 why=problem.strerror or str(problem),
@@ -275,7 +275,7 @@ def answer_to(site: Site, cache: StateCache, request: Request) -> Answer:
     except errors.BackstayError as problem:
         return problem_page(site, cache, parts, query, problem)
     if isinstance(answer, Output) and answer.form not in _FORMS:
-        unknown = errors.USAGE.error(
+        unknown = errors.Usage(
             f"the console cannot show this page in the format `{answer.form}`",
             next_step="write `as=json` or `as=yaml` in the address of the page",
         )

@@ -400,10 +400,10 @@ def _end_of(accident: Accident | None) -> int:
 
 
 def _located(source: str, access: Access) -> tuple[str, Access]:
-    """Return the location of a repository and the access to it. Raises `REPOSITORY_MISSING`."""
+    """Return the location of a repository and the access to it. Raises `RepositoryMissing`."""
     found = find_repository(source, access)
     if found is None:  # such as an empty mount point
-        raise errors.REPOSITORY_MISSING.error("there is no repository at this location", where=source)
+        raise errors.RepositoryMissing("there is no repository at this location", where=source)
     return found[0], found[2]
 
 
@@ -431,7 +431,7 @@ def _documents(repository: Repository) -> frozenset[str]:
 def datasets_of(source: str, access: Access, cluster: str, options: Options) -> list[Dataset]:
     """The datasets of one SOURCE: for a repository, one dataset for each cluster with backups; else a single dataset.
 
-    Raises `POINT_NOT_FOUND` if only other clusters than `cluster` have backups.
+    Raises `PointNotFound` if only other clusters than `cluster` have backups.
     """
     found = find_repository(source, access)
     if found is None:
@@ -439,7 +439,7 @@ def datasets_of(source: str, access: Access, cluster: str, options: Options) -> 
         return [Dataset(LIVE if source == LIVE else path.absolute().name or "files", source, options)]
     location, point, access = found
     if point:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the console opens a whole repository, not the single backup `{point}`",
             where=source,
             next_step=f"omit `@{point}`, and choose the backup in the browser",

@@ -65,11 +65,11 @@ def _revisions(state: State) -> tuple[int, int]:
 
 
 def _share(text: str) -> float:
-    """A position on the ruler. Raises `USAGE`."""
+    """A position on the ruler. Raises `Usage`."""
     try:
         return min(1.0, max(0.0, float(text)))
     except ValueError:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` is not a position on the time scale",
             where="place",
             next_step="write a number from 0 to 1 after `place=` in the address",

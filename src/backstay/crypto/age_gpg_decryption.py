@@ -21,9 +21,9 @@ _WITHOUT_KEY = ("no matching keys", "no secret key", "pinentry", "no passphrase"
 
 
 def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], where: str) -> None:
-    """Decrypt the age file `source` to `target`. Raises `DECRYPTION_FAILED`, and passes on errors of `target`."""
+    """Decrypt the age file `source` to `target`. Raises `DecryptionFailed`, and passes on errors of `target`."""
     if not identities:
-        raise errors.DECRYPTION_FAILED.error(
+        raise errors.DecryptionFailed(
             "the file is encrypted with age, and you named no identity (secret key) to decrypt it",
             where=where,
             next_step="specify the identity: add --identity FILE, or set the variable BACKSTAY_IDENTITY",
@@ -34,7 +34,7 @@ def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], wher
     except (pyrage.DecryptError, OSError) as problem:  # damage after the header is an `OSError`
         if noted.failure is not None:
             raise noted.failure from None
-        raise errors.DECRYPTION_FAILED.error(
+        raise errors.DecryptionFailed(
             "the file is encrypted with `age`, and cannot be decrypted", where=where, why=str(problem)
         ) from problem
 
@@ -42,11 +42,11 @@ def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], wher
 def open_gpg(source: BinaryIO, target: BinaryIO, environment: Mapping[str, str], where: str) -> None:
     """Decrypt an OpenPGP file with the program `gpg`. `source` must be a real file, and is read from its beginning.
 
-    Raises `GPG_MISSING` and `DECRYPTION_FAILED`, and passes on errors of `target`.
+    Raises `GpgMissing` and `DecryptionFailed`, and passes on errors of `target`.
     """
     program = shutil.which("gpg", path=environment.get("PATH", ""))
     if program is None:
-        raise errors.GPG_MISSING.error("the file is encrypted with gpg", where=where, why="the program `gpg` was not found",
+        raise errors.GpgMissing("the file is encrypted with gpg", where=where, why="the program `gpg` was not found",
                                        next_step="install gnupg")  # fmt: skip
     command = [program, "--batch", "--no-tty", "--quiet", "--pinentry-mode", "error", "--decrypt", "--output", "-"]
     os.lseek(source.fileno(), 0, os.SEEK_SET)  # gpg reads from the position of the descriptor
@@ -67,7 +67,7 @@ def open_gpg(source: BinaryIO, target: BinaryIO, environment: Mapping[str, str],
         if status:
             messages.seek(0)
             why = messages.read(2000).decode(errors="replace").strip() or f"gpg ended with status {status}"
-            raise errors.DECRYPTION_FAILED.error(
+            raise errors.DecryptionFailed(
                 "gpg cannot decrypt the file", where=where, why=why, next_step=_about_gpg(why, where)
             )
 

@@ -26,7 +26,7 @@ _BY_HAND = "decrypt the backup with `age -d -i IDENTITY`, and specify the decryp
 
 
 def read_age_identities(texts: Sequence[tuple[str, str]]) -> list[Any]:
-    """The identities in files, given as (name, content). Raises `IDENTITY_INVALID`."""
+    """The identities in files, given as (name, content). Raises `IdentityInvalid`."""
     found: list[Any] = []
     for where, text in texts:
         if key := ssh_key_in(text):
@@ -52,19 +52,19 @@ def mistyped(secret: str, where: str) -> errors.BackstayError:
     """The error for a key of age with a wrong letter, or with a wrong number of letters."""
     length, wanted = len(secret), len(AGE_IDENTITY) + AGE_LETTERS
     why = f"the key has {length} letters instead of {wanted}" if length != wanted else "one of its letters is wrong"
-    return errors.IDENTITY_INVALID.error("the secret key (AGE-SECRET-KEY-1...) is mistyped", where=where, why=why)
+    return errors.IdentityInvalid("the secret key (AGE-SECRET-KEY-1...) is mistyped", where=where, why=why)
 
 
 def no_identity(text: str, where: str) -> errors.BackstayError:
     """The error for a file without a supported identity."""
     if text.lstrip().startswith(_AGE_FILE):
-        return errors.IDENTITY_INVALID.error(
+        return errors.IdentityInvalid(
             "the identity file is itself encrypted",
             where=where,
             next_step="decrypt the identity file with `age -d`, and specify the decrypted file",
         )
     if SIGNING_KEY in text.upper():
-        return errors.IDENTITY_INVALID.error(
+        return errors.IdentityInvalid(
             "the file has only a key that signs, and no key that decrypts",
             where=where,
             next_step=advice(
@@ -75,16 +75,14 @@ def no_identity(text: str, where: str) -> errors.BackstayError:
     for line in _lines(text):
         for start, what in _UNSUPPORTED:
             if line.upper().startswith(start):
-                return errors.IDENTITY_INVALID.error(
-                    f"backstay does not support {what}", where=where, next_step=_BY_HAND
-                )
+                return errors.IdentityInvalid(f"backstay does not support {what}", where=where, next_step=_BY_HAND)
         if line.startswith(_PUBLIC):
-            return errors.IDENTITY_INVALID.error(
+            return errors.IdentityInvalid(
                 "the file has a public key, which cannot decrypt",
                 where=where,
                 next_step=f"specify the secret key instead: its file usually contains {AGE_IDENTITY} or BEGIN OPENSSH PRIVATE KEY",
             )
-    return errors.IDENTITY_INVALID.error(
+    return errors.IdentityInvalid(
         "the file contains no identity (a secret key for the program `age`, or a private SSH key)", where=where
     )
 
@@ -111,7 +109,7 @@ def _ssh_identity(content: bytes, where: str) -> Any:
         if "pass" in why or "crypt" in why
         else ""
     )
-    raise errors.IDENTITY_INVALID.error(
+    raise errors.IdentityInvalid(
         "the SSH key cannot be used",
         where=where,
         why=why,

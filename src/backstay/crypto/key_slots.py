@@ -53,7 +53,7 @@ class SlotRecipient(Protocol):
         ...
 
     def wrap(self, secret: bytes, context: SlotContext) -> bytes:
-        """A slot that holds `secret`. A key service may raise `KEY_SERVICE_FAILED` and `KEY_SERVICE_DENIED`."""
+        """A slot that holds `secret`. A key service may raise `KeyServiceFailed` and `KeyServiceDenied`."""
         ...
 
 
@@ -73,7 +73,7 @@ class SlotIdentity(Protocol):
     def unwrap(self, slot: bytes, context: SlotContext) -> bytes | None:
         """The content of the slot; None if it is for another recipient or is damaged.
 
-        A key service may raise `KEY_SERVICE_FAILED` and `KEY_SERVICE_DENIED`. The caller should then try the other slots.
+        A key service may raise `KeyServiceFailed` and `KeyServiceDenied`. The caller should then try the other slots.
         """
         ...
 
@@ -85,7 +85,7 @@ def recipient_id(public: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class AgeRecipient:
-    """An X25519 public key of age. Raises `RECIPIENT_INVALID` for any other text."""
+    """An X25519 public key of age. Raises `RecipientInvalid` for any other text."""
 
     public: str
     type = AGE
@@ -103,9 +103,7 @@ class AgeRecipient:
         except pyrage.RecipientError as problem:
             shown = "AGE-SECRET-KEY-..." if self.public.upper().startswith("AGE-SECRET") else self.public[:80]
             why = "this is an SSH key" if self.public.startswith(("ssh-", "ecdsa-", "sk-")) else str(problem)
-            raise errors.RECIPIENT_INVALID.error(
-                f"cannot encrypt to `{shown}`", why=why, next_step=_ONLY_AGE
-            ) from problem
+            raise errors.RecipientInvalid(f"cannot encrypt to `{shown}`", why=why, next_step=_ONLY_AGE) from problem
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,9 +132,7 @@ class AgeIdentity:
         try:
             return pyrage.x25519.Identity.from_str(self.secret)
         except pyrage.IdentityError:
-            raise errors.IDENTITY_INVALID.error(
-                "the secret key (AGE-SECRET-KEY-1...) is mistyped or incomplete"
-            ) from None
+            raise errors.IdentityInvalid("the secret key (AGE-SECRET-KEY-1...) is mistyped or incomplete") from None
 
 
 def identity_of(secret: bytes) -> AgeIdentity:
@@ -145,7 +141,7 @@ def identity_of(secret: bytes) -> AgeIdentity:
 
 
 def read_identities(text: str, where: str) -> tuple[AgeIdentity, ...]:
-    """The identities in the text of a key file, which may be pasted or quoted (see `pasted_keys`). Raises `IDENTITY_INVALID`."""
+    """The identities in the text of a key file, which may be pasted or quoted (see `pasted_keys`). Raises `IdentityInvalid`."""
     found = []
     for secret, line in age_identities_in(text):
         identity = AgeIdentity(secret)
@@ -197,7 +193,7 @@ def open_epoch(
 ) -> EpochKey | None:
     """The epoch key from the first slot that an identity opens; None if no slot can be opened. A slot is (type, bytes).
 
-    Raises `KEY_SERVICE_FAILED` or `KEY_SERVICE_DENIED` only if no other identity opens the epoch.
+    Raises `KeyServiceFailed` or `KeyServiceDenied` only if no other identity opens the epoch.
     """
     failure: errors.BackstayError | None = None
     held = list(slots)

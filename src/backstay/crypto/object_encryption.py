@@ -129,19 +129,19 @@ class Trailer(NamedTuple):
 
 
 def decode_header(data: bytes, where: str) -> Header:
-    """The header in the first bytes of an object. Raises `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
+    """The header in the first bytes of an object. Raises `ObjectDamaged`, `RepositoryNewer`."""
     if len(data) < HEADER_SIZE:
         raise damaged(where, f"it has only {len(data)} bytes, and its header alone needs {HEADER_SIZE}")
     image = bytes(data[:HEADER_SIZE])
     magic, kind, suite, day, random, salt, prefix, commitment = _HEADER.unpack(image)
     if magic != MAGIC:
         if magic[:4] == MAGIC[:4]:
-            raise errors.REPOSITORY_NEWER.error(
+            raise errors.RepositoryNewer(
                 f"this release of backstay cannot read the file `{where}`", where=where, why=f"its format is {magic!r}"
             )
         raise damaged(where, "it does not begin like an object of backstay")
     if kind not in ObjectClass.__members__.values() or suite not in Suite.__members__.values():
-        raise errors.REPOSITORY_NEWER.error(
+        raise errors.RepositoryNewer(
             f"this release of backstay cannot read the file `{where}`",
             where=where,
             why=f"its header names a file type ({kind}) or an encryption method ({suite}) that this release does not know",
@@ -150,7 +150,7 @@ def decode_header(data: bytes, where: str) -> Header:
 
 
 def decode_trailer(data: bytes, size: int, where: str) -> Trailer:
-    """The trailer in the last 20 bytes of an object of `size` bytes. Raises `OBJECT_DAMAGED`."""
+    """The trailer in the last 20 bytes of an object of `size` bytes. Raises `ObjectDamaged`."""
     if len(data) != TRAILER_SIZE or size < HEADER_SIZE + LENGTH_SIZE + TAG_SIZE + TRAILER_SIZE:
         raise damaged(where, f"it has {size} bytes, less than the smallest object")
     offset, length, number, magic = _TRAILER.unpack(data)
@@ -200,7 +200,7 @@ class SealWriter:
 
 
 class SealReader:
-    """Opens the frames of one object. Raises `OBJECT_DAMAGED` if `epoch` is not its key."""
+    """Opens the frames of one object. Raises `ObjectDamaged` if `epoch` is not its key."""
 
     def __init__(self, header: Header, repository: str, epoch: EpochKey | None, where: str) -> None:
         if (header.suite is Suite.PLAINTEXT) != (epoch is None):
@@ -213,7 +213,7 @@ class SealReader:
         self._where = where
 
     def open(self, number: int, sealed: bytes | memoryview, *, is_last: bool = False) -> bytes:
-        """The content of frame `number`; `sealed` are its bytes without the length. Raises `OBJECT_DAMAGED`."""
+        """The content of frame `number`; `sealed` are its bytes without the length. Raises `ObjectDamaged`."""
         content = self._opener.open(number, sealed, is_last) if len(sealed) >= TAG_SIZE else None
         if content is None:
             raise damaged(self._where, f"part {number} of the object was changed or moved")
@@ -222,7 +222,7 @@ class SealReader:
 
 def damaged(where: str, why: str) -> errors.BackstayError:
     """The error for an object that differs from what was written."""
-    return errors.OBJECT_DAMAGED.error(f"`{where}` is damaged", where=where, why=why)
+    return errors.ObjectDamaged(f"`{where}` is damaged", where=where, why=why)
 
 
 def _derive(epoch: EpochKey | None, salt: bytes, repository: str, kind: ObjectClass) -> tuple[bytes, bytes, bytes]:

@@ -51,7 +51,7 @@ class Recipients(Protocol):
     def encrypt(self, source: Readable, target: BinaryIO) -> None:
         """Encrypt `source` to `target`, which must be a real file.
 
-        Raises `ENCRYPTION_FAILED`, and passes on errors of `source` and `target`, such as the `OSError` of a full disk.
+        Raises `EncryptionFailed`, and passes on errors of `source` and `target`, such as the `OSError` of a full disk.
         """
         ...
 
@@ -59,7 +59,7 @@ class Recipients(Protocol):
 def read_recipients(texts: Sequence[str], environment: Mapping[str, str]) -> Recipients | None:
     """The recipients in `texts`; None if `texts` is empty. `environment` has the PATH for finding `gpg`, and the settings of `gpg`.
 
-    Raises `RECIPIENT_INVALID`, `GPG_MISSING`, and `USAGE` for a mixture of both formats.
+    Raises `RecipientInvalid`, `GpgMissing`, and `Usage` for a mixture of both formats.
     """
     if not texts:
         return None
@@ -68,12 +68,12 @@ def read_recipients(texts: Sequence[str], environment: Mapping[str, str]) -> Rec
     if for_age and len(for_age) < len(texts):
         other = next(text for text in texts if text not in for_age)
         if other.endswith((".pub", ".txt", ".key")) or "/" in other:
-            raise errors.RECIPIENT_INVALID.error(
+            raise errors.RecipientInvalid(
                 f"the file `{other}` does not exist",
                 where=other,
                 next_step="correct the path of the file with the public key",
             )
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "cannot encrypt one file with both age and gpg",
             why=f"`{_short(for_age[0])}` is a recipient of age, but `{_short(other)}` is not",
             next_step="specify only recipients of age, or only recipients of gpg",
@@ -108,14 +108,14 @@ class AgeRecipients:
         except pyrage.EncryptError as problem:
             if noted.failure is not None:
                 raise noted.failure from None
-            raise errors.ENCRYPTION_FAILED.error("cannot encrypt with age", why=str(problem)) from problem
+            raise errors.EncryptionFailed("cannot encrypt with age", why=str(problem)) from problem
 
     def encrypt_bytes(self, content: bytes) -> bytes:
-        """Encrypt a small content to an age file. Raises `ENCRYPTION_FAILED`."""
+        """Encrypt a small content to an age file. Raises `EncryptionFailed`."""
         try:
             return bytes(pyrage.encrypt(content, list(self.keys)))
         except pyrage.EncryptError as problem:
-            raise errors.ENCRYPTION_FAILED.error("cannot encrypt with age", why=str(problem)) from problem
+            raise errors.EncryptionFailed("cannot encrypt with age", why=str(problem)) from problem
 
 
 class _ErrorKeeper:
@@ -188,7 +188,7 @@ class GpgRecipients:
             if status:
                 messages.seek(0)
                 why = messages.read(2000).decode(errors="replace").strip() or f"gpg ended with status {status}"
-                raise errors.ENCRYPTION_FAILED.error("cannot encrypt with gpg", where=self.program, why=why)
+                raise errors.EncryptionFailed("cannot encrypt with gpg", where=self.program, why=why)
 
 
 def _copy_output(process: subprocess.Popen[bytes], target: BinaryIO) -> None:
@@ -214,7 +214,7 @@ def gpg_environment(environment: Mapping[str, str]) -> dict[str, str]:
 def _gpg_recipients(texts: Sequence[str], environment: Mapping[str, str]) -> GpgRecipients:
     program = shutil.which("gpg", path=environment.get("PATH", ""))
     if program is None:
-        raise errors.GPG_MISSING.error(f"cannot encrypt to `{_short(texts[0])}`", why="the program `gpg` was not found")
+        raise errors.GpgMissing(f"cannot encrypt to `{_short(texts[0])}`", why="the program `gpg` was not found")
     spoken = gpg_environment(environment)
     return GpgRecipients(program, tuple(_fingerprint(program, text, spoken) for text in texts), spoken)
 
@@ -232,7 +232,7 @@ def _fingerprint(program: str, text: str, environment: Mapping[str, str]) -> str
             check=False,
         )
     except (OSError, subprocess.TimeoutExpired) as problem:
-        raise errors.ENCRYPTION_FAILED.error("cannot run gpg", where=program, why=str(problem)) from problem
+        raise errors.EncryptionFailed("cannot run gpg", where=program, why=str(problem)) from problem
     lines = [line.split(":") for line in answer.stdout.decode(errors="replace").splitlines()]
     keys: list[tuple[str, str]] = []  # abilities and fingerprint
     for number, line in enumerate(lines):
@@ -243,7 +243,7 @@ def _fingerprint(program: str, text: str, environment: Mapping[str, str]) -> str
         why = answer.stderr.decode(errors="replace").strip().splitlines()
         keyring = environment.get("GNUPGHOME") or f"{environment.get('HOME', '~')}/.gnupg"
         copy = suggest(ROUTINE, "gpg --export {} | sudo gpg --import", _short(text))
-        raise errors.RECIPIENT_INVALID.error(
+        raise errors.RecipientInvalid(
             f"cannot encrypt to `{_short(text)}`",
             why=f"it is not a public key of age or SSH, and gpg's keyring {keyring} has no such key"
             + (f" ({why[-1]})" if why else ""),
@@ -259,7 +259,7 @@ def _fingerprint(program: str, text: str, environment: Mapping[str, str]) -> str
 
 
 def _invalid(text: str, why: str) -> errors.BackstayError:
-    return errors.RECIPIENT_INVALID.error(f"cannot encrypt to `{_short(text)}`", why=why)
+    return errors.RecipientInvalid(f"cannot encrypt to `{_short(text)}`", why=why)
 
 
 def _short(text: str) -> str:

@@ -60,7 +60,7 @@ class SigningKey:
 def read_signing_keys(text: str, where: str, *, if_none: str = "") -> tuple[SigningKey, ...]:
     """The signing keys in a text such as a recovery kit. They may be quoted, indented or split over lines (`pasted_keys`).
 
-    Raises `SIGNING_KEY_INVALID`, also if the text has no signing key. `if_none` is the next step for that case.
+    Raises `SigningKeyInvalid`, also if the text has no signing key. `if_none` is the next step for that case.
     """
     found = []
     for digits, line in keys_in(text, SIGNING_KEY, SIGNING_DIGITS):
@@ -68,7 +68,7 @@ def read_signing_keys(text: str, where: str, *, if_none: str = "") -> tuple[Sign
             why = f"it has {len(digits)} digits after {SIGNING_KEY} instead of {SIGNING_DIGITS}"
             if len(digits) == SIGNING_DIGITS:
                 why = "one of its digits is not 0 to 9 or a to f"
-            raise errors.SIGNING_KEY_INVALID.error(
+            raise errors.SigningKeyInvalid(
                 "the signing key has a typing mistake",
                 where=f"{where}:{line}",
                 why=why,
@@ -76,7 +76,7 @@ def read_signing_keys(text: str, where: str, *, if_none: str = "") -> tuple[Sign
             )
         found.append(SigningKey(bytes.fromhex(digits)))
     if not found:
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "the file has no signing key", where=where, why=f"no line contains {SIGNING_KEY}...", next_step=if_none
         )
     return tuple(found)
@@ -86,7 +86,7 @@ def read_signing_key(text: str, where: str, *, if_none: str = "") -> SigningKey:
     """The only key in a text. Raises as `read_signing_keys` does."""
     keys = read_signing_keys(text, where, if_none=if_none)
     if len(keys) > 1:
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "the file must have only one signing key",
             where=where,
             why=f"the file has {len(keys)} signing keys",
@@ -104,11 +104,11 @@ class SignedDocument:
 
 
 def sign_document(fields: Mapping[str, Any], key: SigningKey) -> bytes:
-    """The bytes of a document. The same fields and key always give the same bytes. Raises `DOCUMENT_TOO_LARGE`."""
+    """The bytes of a document. The same fields and key always give the same bytes. Raises `DocumentTooLarge`."""
     body = _body(fields)
     document = body + b"\n" + _signature_line(key.public, key.sign(_DOMAIN + body)) + b"\n"
     if len(document) > LARGEST_DOCUMENT:
-        raise errors.DOCUMENT_TOO_LARGE.error(
+        raise errors.DocumentTooLarge(
             "the command would change too many backups at once",
             why=f"the list of changes would have {len(document)} bytes; the limit is {LARGEST_DOCUMENT} bytes",
         )
@@ -140,7 +140,7 @@ def read_document(
     parse: Callable[[bytes, str], Mapping[str, Any]] | None = None,
     is_checked: bool = False,
 ) -> SignedDocument:
-    """Read a document. Raises `SIGNATURE_WRONG`, and `OBJECT_DAMAGED` if `data` is not a signed document.
+    """Read a document. Raises `SignatureWrong`, and `ObjectDamaged` if `data` is not a signed document.
 
     `parse` replaces `parse_object` for the first line. `is_checked` is for exactly the same bytes that this function has accepted
     before: then the signature is not checked again.
@@ -154,12 +154,12 @@ def read_document(
     try:
         _public_key(key).verify(signature, _DOMAIN + lines[0])
     except InvalidSignature, ValueError:
-        raise errors.SIGNATURE_WRONG.error(f"the signature of `{where}` is wrong", where=where) from None
+        raise errors.SignatureWrong(f"the signature of `{where}` is wrong", where=where) from None
     return SignedDocument((parse or parse_object)(lines[0], where), key)
 
 
 def _signature_in(line: bytes, where: str) -> tuple[str, bytes]:
-    """The public key and the signature in the second line of a document. Raises `OBJECT_DAMAGED`."""
+    """The public key and the signature in the second line of a document. Raises `ObjectDamaged`."""
     signed = parse_object(line, where)
     key, signature = signed.get("key"), signed.get("signature")
     if set(signed) != {"key", "signature"} or not isinstance(key, str) or not isinstance(signature, str):
@@ -187,7 +187,7 @@ def _public_key(key: str) -> Ed25519PublicKey:
 
 
 def parse_object(data: bytes, where: str) -> dict[str, Any]:
-    """Parse a JSON object. Raises `OBJECT_DAMAGED`, also for repeated fields, NaN, and objects that are nested too deeply."""
+    """Parse a JSON object. Raises `ObjectDamaged`, also for repeated fields, NaN, and objects that are nested too deeply."""
     if len(data) > MOST_CONTAINERS and data.count(b"{") + data.count(b"[") > MOST_CONTAINERS:
         raise _damaged(where, f"it has more than {MOST_CONTAINERS:,} objects and lists")
     try:
@@ -214,4 +214,4 @@ _DECODER = json.JSONDecoder(object_pairs_hook=_without_repeats, parse_constant=_
 
 
 def _damaged(where: str, why: str) -> errors.BackstayError:
-    return errors.OBJECT_DAMAGED.error(f"`{where}` is damaged", where=where, why=why)
+    return errors.ObjectDamaged(f"`{where}` is damaged", where=where, why=why)

@@ -63,11 +63,11 @@ lazy from backstay.backups.restore.restore import RestoredPoint
 _RESTART_TAKES = timedelta(minutes=5)
 _BETWEEN_RETESTS = timedelta(hours=1)
 _REFUSALS = (
-    errors.ENDPOINT_TLS,
-    errors.AUTHENTICATION_FAILED,
-    errors.PERMISSION_DENIED,
-    errors.CREDENTIALS_INVALID,
-    errors.CREDENTIALS_UNREADABLE,
+    errors.EndpointTls.kind,
+    errors.AuthenticationFailed.kind,
+    errors.PermissionDenied.kind,
+    errors.CredentialsInvalid.kind,
+    errors.CredentialsUnreadable.kind,
 )
 
 
@@ -274,7 +274,9 @@ class AgentRun(BaseRun):
     def _has_told_outage(self) -> bool:
         """Whether the last backup has failed because of etcd, so that its alert has the error."""
         kind = errors.catalogue().get(self._memory.source_problem)
-        return kind is not None and (kind.exit_status is errors.ENDPOINT_UNREACHABLE.exit_status or kind in _REFUSALS)
+        return kind is not None and (
+            kind.exit_status is errors.EndpointUnreachable.kind.exit_status or kind in _REFUSALS
+        )
 
     def _needs_retest(self) -> bool:
         """Whether to make a backup for the end of an alert. A fault that follows each backup must not load etcd."""
@@ -461,7 +463,7 @@ class AgentRun(BaseRun):
         try:
             self._note_restore(restore_as_test(source, self._wiring.tools))
         except (errors.TargetFull, errors.StorageFull) as problem:  # that must not cost the backup
-            self._reporter.warn(f"no restore was tested: {problem}; {MOVE_SCRATCH}", code=errors.TARGET_FULL.code)
+            self._reporter.warn(f"no restore was tested: {problem}; {MOVE_SCRATCH}", code=errors.TargetFull.kind.code)
             self._has_warned = True
 
     def _note_restore(self, restored: RestoredPoint) -> None:

@@ -69,7 +69,7 @@ _HOST_SETTING = re.compile(
 
 
 def chosen_receivers(configuration: Configuration, environment: Mapping[str, str]) -> tuple[Receiver, ...]:
-    """Return the receiver in the environment variable, or else those in backstay.toml. Raises `USAGE`.
+    """Return the receiver in the environment variable, or else those in backstay.toml. Raises `Usage`.
 
     A reference that cannot be resolved is skipped, so that it does not stop a backup. `status` reports it.
     """
@@ -77,7 +77,7 @@ def chosen_receivers(configuration: Configuration, environment: Mapping[str, str
     try:
         return resolve_receivers((said,) if said else configuration.receivers).receivers
     except ValueError as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the address for alerts is invalid", where=VARIABLE, why=str(problem), next_step=meant_receiver(said)
         ) from problem
 
@@ -103,7 +103,7 @@ def send_test(receiver: Receiver, cluster: str, access: Access, reporter: Report
 def archive_alarm(
     configuration: Configuration, cluster: str, access: Access, reporter: Reporter
 ) -> Callable[[Trouble], None]:
-    """The function that sends the due alert about the archives of `cluster`. Raises `USAGE`."""
+    """The function that sends the due alert about the archives of `cluster`. Raises `Usage`."""
 
     def tell(trouble: Trouble) -> None:
         Alerts(configuration, cluster, access, reporter).tell(ARCHIVE, trouble)
@@ -306,7 +306,7 @@ class Alerts:
             yield
         except Exception as defect:  # any error, because perhaps nobody reads the log of this run
             problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
-            if problem.kind is not errors.RUN_AT_WORK:
+            if not isinstance(problem, errors.RunAtWork):
                 self.tell_error(problem)
             raise
 
@@ -342,7 +342,7 @@ class Alerts:
 
     def _warn(self, receiver: Receiver | None, problem: errors.BackstayError) -> None:
         self._reporter.warn(str(problem), code=problem.kind.code)
-        if receiver is not None and problem.kind is errors.ALERT_UNSENT:
+        if receiver is not None and isinstance(problem, errors.AlertUnsent):
             note_undelivered(self._state, receiver, problem.why, SystemClock().now())
         self._failed.add(receiver)
         self.status = ExitStatus.WARNINGS

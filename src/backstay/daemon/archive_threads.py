@@ -103,7 +103,7 @@ class Archives(Closing):
         self._reports[cluster] = [reports for reports in self._reports[cluster] if reports is not running.reports]
 
     def require_trusted(self) -> None:
-        """Raise `WRITER_REVOKED` if every archive has stopped because the key of this host was revoked."""
+        """Raise `WriterRevoked` if every archive has stopped because the key of this host was revoked."""
         problems = [reports.problem for own in self._reports.values() for reports in own]
         if problems and all(isinstance(problem, errors.WriterRevoked) for problem in problems):
             assert problems[0] is not None
@@ -230,7 +230,7 @@ class _Reports:
     def status(self, status: FollowerStatus) -> None:
         """Warn of each new problem once, and write a report every ten seconds."""
         if resent := resent_text(self._status, status):
-            self._reporter.warn(f"{self._cluster} (copy {self.copy}): {resent}", code=errors.OBJECT_MISSING.code)
+            self._reporter.warn(f"{self._cluster} (copy {self.copy}): {resent}", code=errors.ObjectMissing.kind.code)
         self._status = status
         self.problem = status.problem
         self.is_working = status.problem is None and status.until is not None

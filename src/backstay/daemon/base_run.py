@@ -89,7 +89,7 @@ class BaseRun(ABC):
 
     @contextmanager
     def attempt(self) -> Iterator[None]:
-        """Hold the lock, and first deal with what a killed run has left. Raises `RUN_AT_WORK`."""
+        """Hold the lock, and first deal with what a killed run has left. Raises `RunAtWork`."""
         progress = self._wiring.tools.progress
         with self._lock(waits=self._options.is_test or self._options.is_backup):
             self._require_unmoved()
@@ -155,14 +155,14 @@ class BaseRun(ABC):
             yield
 
     def _require_unmoved(self) -> None:
-        """Raise `RUN_AT_WORK` if `copy --switch` has moved a repository since this run read backstay.toml."""
+        """Raise `RunAtWork` if `copy --switch` has moved a repository since this run read backstay.toml."""
         try:
             entries = load(self._file).repositories
         except errors.BackstayError:  # the next run reports an invalid file
             return
         for name, location in self._cluster.places.items():
             if name in entries and entries[name].location != location:
-                raise errors.RUN_AT_WORK.error(
+                raise errors.RunAtWork(
                     f"the location of {name} changed while this run was starting",
                     where=str(self._file),
                     next_step="run the command again",

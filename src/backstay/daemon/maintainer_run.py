@@ -34,7 +34,7 @@ class MaintainerRun(BaseRun):
         self._access.identities()
         if self._options.is_manual:
             option = "--test" if self._options.is_test else "--now"
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"{option} cannot be used with an identity (private key)",
                 where=option,
                 why=f"{option} makes a backup, but with an identity, `run` only tests, merges and deletes existing backups",

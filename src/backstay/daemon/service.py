@@ -25,7 +25,7 @@ _LONGEST_PAUSE_SECONDS = LONGEST_SERVICE_PAUSE.total_seconds()
 
 
 def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Reporter, clock: Clock) -> None:
-    """Make a run every minute. Shows the first, and those with work. Raises `RUN_AT_WORK`, and the errors of the first run."""
+    """Make a run every minute. Shows the first, and those with work. Raises `RunAtWork`, and the errors of the first run."""
 
     options = replace(options, is_service=True)
     pause = _LOOK_SECONDS
@@ -64,7 +64,7 @@ def _pause_after(result: RunResult, last_pause: float) -> float:
 
 @contextmanager
 def _only_one(cluster: str, access: Access) -> Iterator[None]:
-    """Let one process on this host stay and make the backups: cron would start one more each time. Raises `RUN_AT_WORK`."""
+    """Let one process on this host stay and make the backups: cron would start one more each time. Raises `RunAtWork`."""
     file = access.configuration_file()
     configuration = load(file)
     configured = named_cluster(configuration, cluster, file)

@@ -21,7 +21,7 @@ def signing_keys(files: Sequence[Path], environment: Mapping[str, str]) -> tuple
         try:
             found += read_signing_keys(read_small(path).decode("utf-8", "replace"), str(path))
         except OSError as problem:
-            raise errors.SIGNING_KEY_INVALID.error(
+            raise errors.SigningKeyInvalid(
                 "cannot read the signing key",
                 where=str(path),
                 why=problem.strerror or str(problem),

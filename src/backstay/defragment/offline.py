@@ -45,10 +45,10 @@ class Rewritten:
 
 
 def database_of(directory: Path) -> Path:
-    """The database of a data directory. Raises `SOURCE_NOT_FOUND` if there is none."""
+    """The database of a data directory. Raises `SourceNotFound` if there is none."""
     path = directory / DATABASE
     if not file_status.is_file(path):
-        raise errors.SOURCE_NOT_FOUND.error(
+        raise errors.SourceNotFound(
             f"`{directory}` is not a data directory of etcd",
             where=str(path),
             why="the directory has no file `member/snap/db`",
@@ -61,7 +61,7 @@ def database_of(directory: Path) -> Path:
 def defragment_directory(directory: Path, disk: Disk) -> Rewritten:
     """Rewrite the database.
 
-    Raises `DIRECTORY_IN_USE` while a member runs on it, and `TARGET_FULL` if there is no space for a copy.
+    Raises `DirectoryInUse` while a member runs on it, and `TargetFull` if there is no space for a copy.
     """
     path = database_of(directory)
     with translated(path):
@@ -95,7 +95,7 @@ def _locked(path: Path) -> Iterator[os.stat_result]:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError as problem:
-            raise errors.DIRECTORY_IN_USE.error(
+            raise errors.DirectoryInUse(
                 f"`{path}` is in use",
                 where=str(path),
                 why="a running etcd, or another command, has locked the file",
@@ -103,7 +103,7 @@ def _locked(path: Path) -> Iterator[os.stat_result]:
             ) from problem
         found = os.fstat(descriptor)
         if not os.path.samestat(found, path.stat()):
-            raise errors.DIRECTORY_IN_USE.error(
+            raise errors.DirectoryInUse(
                 f"another program replaced `{path}` just now, so the file was not defragmented",
                 where=str(path),
                 next_step="make sure that no other program uses the directory, then try again",
@@ -136,7 +136,7 @@ def _buckets(database: Database) -> Buckets:
 
 
 def _compare(buckets: Buckets, path: Path) -> None:
-    """Raise `RESTORE_UNPROVEN` unless the new file has exactly these buckets and items."""
+    """Raise `RestoreUnproven` unless the new file has exactly these buckets and items."""
     with contextlib.closing(MappedFile(path, refuse_in_use=False)) as mapped:
         new = open_database(mapped.buffer)
         is_same = all(
@@ -144,7 +144,7 @@ def _compare(buckets: Buckets, path: Path) -> None:
             for (name, items), (other_name, others) in zip_longest(buckets, _buckets(new), fillvalue=(b"", ()))
         )
     if not is_same:
-        raise errors.RESTORE_UNPROVEN.error(
+        raise errors.RestoreUnproven(
             "the defragmented copy of the database differs from the original, which was not changed",
             where=str(path),
             next_step="check the disk and the memory of this host, then try again; if the error repeats, report a bug in backstay",

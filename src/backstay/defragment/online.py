@@ -32,7 +32,7 @@ _READ_KEY = b"health"
 _UNKNOWN_OUTCOMES = (errors.DeadlineExceeded, errors.StreamBroken, errors.EndpointUnreachable)
 
 SaveHistory = Callable[[ConnectionOptions, int], None]
-"""Saves the changes up to a revision, which a compaction would drop for good. Raises `COMPACTION_REFUSED` if that fails."""
+"""Saves the changes up to a revision, which a compaction would drop for good. Raises `CompactionRefused` if that fails."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ class Defragmented:
 
 
 def plan_round(options: ConnectionOptions, clock: Clock) -> Round:
-    """Plan a round over all members of the cluster. Raises `DEFRAGMENT_REFUSED`, and the errors of the connection."""
+    """Plan a round over all members of the cluster. Raises `DefragmentRefused`, and the errors of the connection."""
     with Client(options, clock=clock) as client:
         try:
             members = client.cluster.members().members
@@ -63,7 +63,7 @@ def _planned(members: Sequence[Member], options: ConnectionOptions, clock: Clock
     located = locate_members(members, options, clock)
     silent = [member for member in members if member.member_id not in located]
     if silent:
-        raise errors.DEFRAGMENT_REFUSED.error(
+        raise errors.DefragmentRefused(
             "cannot defragment the cluster, because a member is not healthy",
             where=silent[0].name or "a new member",
             why="it has no address with TLS"
@@ -74,7 +74,7 @@ def _planned(members: Sequence[Member], options: ConnectionOptions, clock: Clock
 
 
 def require_permission(options: ConnectionOptions, planned: Round, clock: Clock) -> None:
-    """Raise `PERMISSION_DENIED` unless this user may defragment. Any user may compact, but HashKV needs the role root too."""
+    """Raise `PermissionDenied` unless this user may defragment. Any user may compact, but HashKV needs the role root too."""
     with Client(options.only(planned.turns[0].endpoint), clock=clock) as client:
         client.maintenance.hash_kv()
 
@@ -89,8 +89,8 @@ def compact(options: ConnectionOptions, revision: int, clock: Clock, save_histor
 def take_turn(options: ConnectionOptions, planned: Round, turn: Turn, clock: Clock) -> Defragmented:
     """Defragment the next member.
 
-    Before that, all members are checked again, because the previous turn may have taken minutes. Raises `DEFRAGMENT_REFUSED` if a
-    member is no longer healthy, and `DEFRAGMENT_UNFINISHED`.
+    Before that, all members are checked again, because the previous turn may have taken minutes. Raises `DefragmentRefused` if a
+    member is no longer healthy, and `DefragmentUnfinished`.
     """
     if turn is not planned.turns[0]:
         _wait_for_all(options, clock)
@@ -98,11 +98,11 @@ def take_turn(options: ConnectionOptions, planned: Round, turn: Turn, clock: Clo
 
 
 def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragmented:
-    """Defragment one member, and wait until it serves again. Raises `DEFRAGMENT_UNFINISHED` if it does not."""
+    """Defragment one member, and wait until it serves again. Raises `DefragmentUnfinished` if it does not."""
     begun = clock.monotonic()
     with Client(replace(options.only(turn.endpoint), long_timeout_seconds=PATIENCE_SECONDS), clock=clock) as client:
         if turn.member_id not in (None, client.maintenance.status().header.member_id):
-            raise errors.DEFRAGMENT_REFUSED.error(
+            raise errors.DefragmentRefused(
                 f"another member than {turn.name} answers at its address now",
                 where=str(turn.endpoint),
                 next_step="give the address of each member with --endpoints, and not that of a load balancer",
@@ -130,7 +130,7 @@ def _wait_for_all(options: ConnectionOptions, clock: Clock) -> None:
 
 
 def _unfinished(turn: Turn, why: str) -> errors.BackstayError:
-    return errors.DEFRAGMENT_UNFINISHED.error(
+    return errors.DefragmentUnfinished(
         f"member {turn.name} has not returned to normal work since its defragmentation began",
         where=str(turn.endpoint),
         why=f"{why}; the remaining members were not defragmented",
@@ -166,7 +166,7 @@ def run_round(
 ) -> int:
     """Defragment all members, and call `report` after each. Returns how many alarms were disarmed.
 
-    `root` is that of this host, whose members must have room. Raises `CLUSTER_BUSY`, `COMPACTION_REFUSED` and `TARGET_FULL`.
+    `root` is that of this host, whose members must have room. Raises `ClusterBusy`, `CompactionRefused` and `TargetFull`.
     """
     with _alone(options, clock, can_write=not planned.has_no_space):
         if compacts:
@@ -188,7 +188,7 @@ def _alone(options: ConnectionOptions, clock: Clock, *, can_write: bool) -> Iter
     with Client(options, clock=clock) as client, Session(client, ttl_seconds=_LEASE_SECONDS) as session:
         free, ours = Compare.version(LOCK, "=", 0), Operation.put(LOCK, b"defragment", lease=session.lease_id)
         if not client.kv.txn((free,), (ours,)).succeeded:
-            raise errors.CLUSTER_BUSY.error(
+            raise errors.ClusterBusy(
                 "another program is defragmenting this cluster", where=LOCK.decode(),
                 why=f"the other program holds the lock for defragmentation, which is the etcd key {LOCK.decode()}",
                 next_step="wait until the other program has finished; if it was killed, its lock expires after a minute",

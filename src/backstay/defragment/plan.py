@@ -35,7 +35,7 @@ class Round:
 
 
 def round_of(members: Sequence[Member], healths: Sequence[EndpointHealth]) -> Round:
-    """Plan the round. `healths` are in the order of `members`. Raises `DEFRAGMENT_REFUSED` unless all of them are healthy."""
+    """Plan the round. `healths` are in the order of `members`. Raises `DefragmentRefused` unless all of them are healthy."""
     for member, health in zip(members, healths, strict=True):
         if health.status is None:
             raise _refused(member, f"it does not answer: {health.problem}")
@@ -65,6 +65,6 @@ def round_of(members: Sequence[Member], healths: Sequence[EndpointHealth]) -> Ro
 
 def _refused(member: Member, why: str) -> errors.BackstayError:
     name = member.name or "a member that never started"
-    return errors.DEFRAGMENT_REFUSED.error(
+    return errors.DefragmentRefused(
         "cannot defragment the cluster, because a member is not healthy", where=name, why=why
     )

@@ -15,7 +15,7 @@ _EVERY_ADDRESS = ("0.0.0.0", "::")
 
 
 def require_room_for_copy(member: Client, root: Path) -> None:
-    """Raise `TARGET_FULL` if the only endpoint of `member` is on this host, and lacks the room. Other disks are unknown."""
+    """Raise `TargetFull` if the only endpoint of `member` is on this host, and lacks the room. Other disks are unknown."""
     (endpoint,) = member.options.endpoints
     if (directory := local_directory(endpoint, root)) is None:
         return

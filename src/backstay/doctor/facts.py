@@ -168,7 +168,7 @@ class StoredFacts:
     def is_damaged(self) -> bool:
         """Whether damage prevents etcd from starting with these files. False while etcd writes to them."""
         if self.problem is not None:
-            return self.problem.kind is not errors.DIRECTORY_IN_USE
+            return not isinstance(self.problem, errors.DirectoryInUse)
         return worst((*self.findings, *self.log_findings)) is Severity.ERROR
 
     @property
@@ -176,7 +176,7 @@ class StoredFacts:
         """The revision of the database; 0 if there is no database, and None if it cannot be read."""
         if self.inspection is not None:
             return self.inspection.current_revision if worst(self.findings) is not Severity.ERROR else None
-        return 0 if self.problem is not None and self.problem.kind is errors.SOURCE_NOT_FOUND else None
+        return 0 if self.problem is not None and isinstance(self.problem, errors.SourceNotFound) else None
 
     @property
     def members(self) -> tuple[StoredMember, ...]:

@@ -34,9 +34,9 @@ class ShownCertificate:
 
 
 def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertificate], list[Finding]]:
-    """The certificates in `directory`, and what is wrong with them. Raises `SOURCE_NOT_FOUND` if it has none."""
+    """The certificates in `directory`, and what is wrong with them. Raises `SourceNotFound` if it has none."""
     if file_status.is_file(directory):
-        raise errors.SOURCE_NOT_FOUND.error(
+        raise errors.SourceNotFound(
             f"`{directory}` is a file, but the command shows all certificates of a directory",
             where=str(directory),
             next_step="specify the directory above `etcd` (kubeadm: /etc/kubernetes/pki)",
@@ -47,7 +47,7 @@ def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertifica
         if file_status.exists(kind.certificate_in(directory)) or file_status.exists(kind.key_in(directory))
     ]
     if not present:
-        raise errors.SOURCE_NOT_FOUND.error(
+        raise errors.SourceNotFound(
             f"the directory `{directory}` has no certificates in a subdirectory `etcd`",
             where=str(AUTHORITY.certificate_in(directory)),
             next_step="specify the directory above `etcd` (kubeadm: /etc/kubernetes/pki); "

@@ -61,12 +61,12 @@ def durable_file(disk: Disk, final: Path, *, mode: int = 0o600, replaces: bool =
     """Write `final` under a temporary name beside it.
 
     If the block ends normally, the file gets its final name; after an exception it is removed. An existing file is replaced only if
-    `replaces` is set; it keeps its links, owner and mode (`replacement`). Raises `TARGET_EXISTS`, `TARGET_FULL`,
-    `TARGET_UNWRITABLE` or `INPUT_OUTPUT` for errors of the operating system.
+    `replaces` is set; it keeps its links, owner and mode (`replacement`). Raises `TargetExists`, `TargetFull`,
+    `TargetUnwritable` or `InputOutput` for errors of the operating system.
     """
     with translated(final):
         if os.path.lexists(final) and not replaces:
-            raise errors.TARGET_EXISTS.error(f"`{final}` exists", where=str(final))
+            raise errors.TargetExists(f"`{final}` exists", where=str(final))
         if replaces:
             final = replaced_file(final)
         _tidy(final)
@@ -174,7 +174,7 @@ def _publish(disk: Disk, held: Held, final: Path) -> None:
     except OSError as problem:
         if problem.errno not in (errno.EEXIST, errno.ENOTEMPTY):
             raise
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"`{final}` was created by another program while this command was running",
             where=str(final),
             why="this command does not overwrite existing files or directories",

@@ -34,7 +34,7 @@ def require_room(
     count_free: FreeBytes | None = None,
     can_wait: bool = False,
 ) -> int | None:
-    """Raise `TARGET_FULL` if `directory`, or its nearest existing parent, has no space for `needed_bytes` of `what`.
+    """Raise `TargetFull` if `directory`, or its nearest existing parent, has no space for `needed_bytes` of `what`.
 
     It also raises if `grant_room` refuses, or if this process may not write a file of `largest_file_bytes`.
     Returns the free space; None if unknown. Leftovers of killed runs count as free space, because the next write removes them.
@@ -58,12 +58,12 @@ def require_room(
         why = str(refusal.strerror)
     if why:
         shown = next(ancestor for ancestor in (existing, *existing.parents) if not is_temporary(ancestor))
-        raise errors.TARGET_FULL.error(
+        raise errors.TargetFull(
             f"not enough free space in `{shown}` for {what}", where=str(shown), why=why, next_step=next_step
         )
     limit = resource.getrlimit(resource.RLIMIT_FSIZE)[0]
     if limit != resource.RLIM_INFINITY and limit < largest_file_bytes:
-        raise errors.TARGET_FULL.error(
+        raise errors.TargetFull(
             f"{what} would exceed the file size limit of this process",
             where=str(existing),
             why=f"the file needs {size_text(largest_file_bytes)}, and the limit is {size_text(limit)}",

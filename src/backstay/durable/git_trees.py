@@ -16,10 +16,10 @@ def working_tree_of(path: Path) -> Path | None:
 
 
 def require_outside_git(path: Path, option: str) -> None:
-    """Raise `USAGE` if the user has asked, with `option`, for a new secret file inside a git working tree."""
+    """Raise `Usage` if the user has asked, with `option`, for a new secret file inside a git working tree."""
     tree = working_tree_of(path)
     if tree is not None:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"backstay does not write secret keys to `{path}`",
             where=option,
             why=f"the path is inside the git working tree `{tree}`, so the keys could be committed by accident",

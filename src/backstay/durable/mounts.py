@@ -106,10 +106,10 @@ def unmounted(path: str | Path, table: Path = FSTAB, units: Path = UNITS) -> str
 
 
 def require_mounted(path: str | Path, consequence: str = "the backup would be stored") -> None:
-    """Raise `STORAGE_ABSENT` if /etc/fstab or a unit has a disk or share for `path` that is not mounted."""
+    """Raise `StorageAbsent` if /etc/fstab or a unit has a disk or share for `path` that is not mounted."""
     if point := unmounted(path) or unmounted(os.path.realpath(path)):
         why, step = not_mounted(point)
-        raise errors.STORAGE_ABSENT.error(
+        raise errors.StorageAbsent(
             f"`{point}` is not mounted, so {consequence} on the system disk", where=str(path), why=why, next_step=step
         )
 

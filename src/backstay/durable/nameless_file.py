@@ -49,7 +49,7 @@ class NamelessFile(io.FileIO):
         return Path(f"/dev/fd/{self.fileno()}")
 
     def require(self, size: int, what: str, *, can_wait: bool = False) -> None:
-        """Settle the place for `size` bytes of `what`. Raises `TARGET_FULL` if neither disk nor memory has room."""
+        """Settle the place for `size` bytes of `what`. Raises `TargetFull` if neither disk nor memory has room."""
         require_room(self.directory, 0, what, largest_file_bytes=size)
         with translated(self.directory):
             self.expect(size, can_wait=can_wait)
@@ -130,7 +130,7 @@ class DrillDisk(LocalDisk, Closing):
         self._next: NamelessFile | None = None
 
     def require_database(self, directory: Path, size: int, *, beside_bytes: int = 0) -> None:
-        """Find room for the database, which is the next file that a restore creates, and for other files. Raises `TARGET_FULL`."""
+        """Find room for the database, which is the next file that a restore creates, and for other files. Raises `TargetFull`."""
         self._next = self._new_file(directory)
         self._next.require(size, "the drill's database", can_wait=True)
         on_disk = 0 if self._next.is_in_memory else size

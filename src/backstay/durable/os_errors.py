@@ -19,16 +19,16 @@ class RoomRefusedError(OSError):
 
 
 def refuse_occupied(target: Path) -> None:
-    """Raise `TARGET_EXISTS` unless `target` is absent or an empty directory."""
+    """Raise `TargetExists` unless `target` is absent or an empty directory."""
     if not os.path.lexists(target):
         return
     if not file_status.is_dir(target) or file_status.is_symlink(target):
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"`{target}` is a file or a symbolic link, but must be a directory", where=str(target)
         )
     if names := sorted(path.name for path in target.iterdir()):
         more = f" and {len(names) - 1} more" if len(names) > 1 else ""
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"`{target}` exists and is not an empty directory: it contains {names[0]}{more}", where=str(target)
         )
 
@@ -44,7 +44,7 @@ def translated(target: Path, *, needed_bytes: int = 0) -> Iterator[None]:
 
 def missing_directory(target: Path) -> errors.BackstayError:
     """The declared error for a target whose parent directory does not exist."""
-    return errors.TARGET_UNWRITABLE.error(
+    return errors.TargetUnwritable(
         f"cannot write `{target}`",
         where=str(target.parent),
         why=f"the directory `{target.parent}` does not exist",
@@ -60,14 +60,14 @@ def target_error(problem: OSError, target: Path, *, needed_bytes: int = 0) -> er
     where, step = str(problem.filename or target), step_for(problem.errno)
     if isinstance(problem, RoomRefusedError):
         step = "make room on this disk, or use another one; `scratch_dir` in backstay.toml, or TMPDIR, moves temporary files"
-        return errors.TARGET_FULL.error(f"not enough free space for `{target}`", where=where, why=why, next_step=step)
+        return errors.TargetFull(f"not enough free space for `{target}`", where=where, why=why, next_step=step)
     if problem.errno in (errno.ENOSPC, errno.EDQUOT):
         why += f"; it needs at least {size_text(needed_bytes)}" if needed_bytes else ""
-        return errors.TARGET_FULL.error(f"cannot write `{target}`: no space left", where=where, why=why)
+        return errors.TargetFull(f"cannot write `{target}`: no space left", where=where, why=why)
     if problem.errno in (errno.EEXIST, errno.ENOTEMPTY):
-        return errors.TARGET_EXISTS.error(f"`{target}` exists", where=where, why=why)
+        return errors.TargetExists(f"`{target}` exists", where=where, why=why)
     if problem.errno == errno.ENOENT and not file_status.is_dir(target.absolute().parent):
         return missing_directory(target)
     if problem.errno in (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOENT, errno.ENOTDIR):
-        return errors.TARGET_UNWRITABLE.error(f"cannot write `{target}`", where=where, why=why, next_step=step)
-    return errors.INPUT_OUTPUT.error(f"cannot write `{target}`", where=where, why=why, next_step=step)
+        return errors.TargetUnwritable(f"cannot write `{target}`", where=where, why=why, next_step=step)
+    return errors.InputOutput(f"cannot write `{target}`", where=where, why=why, next_step=step)

@@ -11,13 +11,13 @@ from backstay.durable import Disk, LocalDisk, translated
 
 
 def move(source: Path, target: Path, disk: Disk | None = None) -> None:
-    """Rename `source` to `target`. Raises `TARGET_EXISTS`, and a declared error for each error of the operating system.
+    """Rename `source` to `target`. Raises `TargetExists`, and a declared error for each error of the operating system.
 
     The caller makes sure that no other process creates `target` at the same time, because the rename would replace that file.
     """
     disk = disk or LocalDisk()
     if os.path.lexists(target):
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"cannot move `{source}` to `{target}`, because the target already exists",
             where=str(target),
             next_step=f"give the existing `{target}` another name",

@@ -21,18 +21,18 @@ _SHARED_DIRECTORY = stat.S_ISVTX | stat.S_IWOTH
 def replaced_file(path: Path) -> Path:
     """The file that gets the new content of `path`: `path` itself, or where its links lead.
 
-    Raises `OSError`, and `TARGET_UNWRITABLE` for a link that would let another user choose which file this process overwrites.
+    Raises `OSError`, and `TargetUnwritable` for a link that would let another user choose which file this process overwrites.
     """
     if not file_status.is_symlink(path):
         return path
     status, file = path.stat(), path
     if not stat.S_ISREG(status.st_mode):
-        raise errors.TARGET_UNWRITABLE.error(f"the link `{path}` does not lead to a regular file", where=str(path))
+        raise errors.TargetUnwritable(f"the link `{path}` does not lead to a regular file", where=str(path))
     for _ in range(_MOST_LINKS):
         if not file_status.is_symlink(file):
             return file
         if file.lstat().st_uid not in (0, os.geteuid(), status.st_uid):
-            raise errors.TARGET_UNWRITABLE.error(
+            raise errors.TargetUnwritable(
                 f"backstay does not write through the link `{file}`",
                 where=str(path),
                 why="the link and its target have different owners",

@@ -1,13 +1,9 @@
 """Every error that backstay can raise, declared once: its code, exit status, who has to act, and the next step.
 
-Code raises `SOME_KIND.error(what=..., where=..., why=...)`. The command line renders `what / where / why / next step`,
-the exit status comes from the kind, and `backstay explain CODE` prints the meaning from this catalogue. A kind is
-declared in the module of its part (`files`, `cluster`, `storage`, ...) and reached as `errors.SOME_KIND`. An error code
-is stable API; its text may improve. A function never returns `False` for an integrity problem: it raises an error, or returns a
-finding.
-
-Each kind belongs to an ordinary class: `errors.SOME_KIND` is `errors.SomeKind.kind`, and `SOME_KIND.error(...)` is the same as
-`SomeKind(...)`. A handler names the class: `except errors.SomeKind`.
+Each error is a class, declared in the module of its area (`files`, `cluster`, `storage`, ...). Code raises
+`errors.BlobExists(what, where=..., why=...)` and catches `errors.BlobExists`. The command line prints these parts with the next
+step and exits with the status in the class's `kind`, and `backstay explain CODE` prints the meaning. Error codes are a stable API,
+but their texts may change. A function never returns `False` for an integrity problem: it raises an error or returns a finding.
 
 The statuses here are backstay's own (docs/reference/exit-codes.md). Some commands exit with etcd's statuses instead (`snapshot
 save|status|restore`, `hashkv`); the command line translates them.
@@ -25,6 +21,7 @@ from backstay.errors.kinds import ErrorKind as ErrorKind
 from backstay.errors.kinds import ExitStatus as ExitStatus
 from backstay.errors.kinds import Side as Side
 from backstay.errors.kinds import catalogue as catalogue
+from backstay.errors.kinds import error_class as error_class
 from backstay.errors.kubernetes import *
 from backstay.errors.labs import *
 from backstay.errors.recovery import *

@@ -16,9 +16,6 @@ class RunAtWork(BackstayError):
     )
 
 
-RUN_AT_WORK = RunAtWork.kind
-
-
 class FirstBackupFailed(BackstayError):
     kind = ErrorKind(
         code="first-backup-failed",
@@ -30,9 +27,6 @@ class FirstBackupFailed(BackstayError):
     )
 
 
-FIRST_BACKUP_FAILED = FirstBackupFailed.kind
-
-
 class CopyLate(BackstayError):
     kind = ErrorKind(
         code="copy-late",
@@ -42,9 +36,6 @@ class CopyLate(BackstayError):
         next_step="find out why the storage or the network is slow; the next run tries again",
         retryable=True,
     )
-
-
-COPY_LATE = CopyLate.kind
 
 
 class MetricsUnsent(BackstayError):
@@ -59,9 +50,6 @@ class MetricsUnsent(BackstayError):
     )
 
 
-METRICS_UNSENT = MetricsUnsent.kind
-
-
 class AlertUnsent(BackstayError):
     kind = ErrorKind(
         code="alert-unsent",
@@ -71,6 +59,3 @@ class AlertUnsent(BackstayError):
         next_step="check `alert` in backstay.toml, then send a test alert with `backstay config check --test-alert`",
         retryable=True,
     )
-
-
-ALERT_UNSENT = AlertUnsent.kind

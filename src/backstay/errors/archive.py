@@ -16,9 +16,6 @@ class MemberLags(BackstayError):
     )
 
 
-MEMBER_LAGS = MemberLags.kind
-
-
 class EventsWrong(BackstayError):
     kind = ErrorKind(
         code="events-wrong",
@@ -30,9 +27,6 @@ class EventsWrong(BackstayError):
         "older releases can lose or repeat events",
         retryable=True,
     )
-
-
-EVENTS_WRONG = EventsWrong.kind
 
 
 class ArchiveStopped(BackstayError):
@@ -47,6 +41,3 @@ class ArchiveStopped(BackstayError):
         "on this host to see the error",
         retryable=True,
     )
-
-
-ARCHIVE_STOPPED = ArchiveStopped.kind

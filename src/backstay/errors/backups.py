@@ -14,9 +14,6 @@ class RecipientInvalid(BackstayError):
     )
 
 
-RECIPIENT_INVALID = RecipientInvalid.kind
-
-
 class GpgMissing(BackstayError):
     kind = ErrorKind(
         code="gpg-missing",
@@ -27,9 +24,6 @@ class GpgMissing(BackstayError):
         next_step="install gnupg. For a new backup, you can instead encrypt to an age public key (`age1...`), which needs no "
         "other program",
     )
-
-
-GPG_MISSING = GpgMissing.kind
 
 
 class EncryptionFailed(BackstayError):
@@ -44,9 +38,6 @@ class EncryptionFailed(BackstayError):
     )
 
 
-ENCRYPTION_FAILED = EncryptionFailed.kind
-
-
 class DecryptionFailed(BackstayError):
     kind = ErrorKind(
         code="decryption-failed",
@@ -56,9 +47,6 @@ class DecryptionFailed(BackstayError):
         next_step="give the private key with --identity FILE; for a file that gpg encrypted, import the private key into the "
         "gpg keyring of this user",
     )
-
-
-DECRYPTION_FAILED = DecryptionFailed.kind
 
 
 class BackupUnpackable(BackstayError):
@@ -71,9 +59,6 @@ class BackupUnpackable(BackstayError):
     )
 
 
-BACKUP_UNPACKABLE = BackupUnpackable.kind
-
-
 class EtcdProgramMissing(BackstayError):
     kind = ErrorKind(
         code="etcd-program-missing",
@@ -82,9 +67,6 @@ class EtcdProgramMissing(BackstayError):
         meaning="The command needs the program `etcd`, and backstay found none that runs on this machine.",
         next_step="install etcd, or give the path of the program with --etcd FILE",
     )
-
-
-ETCD_PROGRAM_MISSING = EtcdProgramMissing.kind
 
 
 class EtcdDoesNotStart(BackstayError):
@@ -97,9 +79,6 @@ class EtcdDoesNotStart(BackstayError):
     )
 
 
-ETCD_DOES_NOT_START = EtcdDoesNotStart.kind
-
-
 class DrillAborted(BackstayError):
     kind = ErrorKind(
         code="drill-aborted",
@@ -110,6 +89,3 @@ class DrillAborted(BackstayError):
         next_step="check that this host has enough memory and processor time, and can run this etcd; or test the backups on "
         "another machine",
     )
-
-
-DRILL_ABORTED = DrillAborted.kind

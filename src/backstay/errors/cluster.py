@@ -17,9 +17,6 @@ class EndpointUnreachable(BackstayError):
     )
 
 
-ENDPOINT_UNREACHABLE = EndpointUnreachable.kind
-
-
 class EndpointTls(BackstayError):
     kind = ErrorKind(
         code="endpoint-tls",
@@ -32,9 +29,6 @@ class EndpointTls(BackstayError):
     )
 
 
-ENDPOINT_TLS = EndpointTls.kind
-
-
 class CredentialsUnreadable(BackstayError):
     kind = ErrorKind(
         code="credentials-unreadable",
@@ -43,9 +37,6 @@ class CredentialsUnreadable(BackstayError):
         meaning="A certificate or key file cannot be read.",
         next_step="run the command with sudo, or as a user who may read the file",
     )
-
-
-CREDENTIALS_UNREADABLE = CredentialsUnreadable.kind
 
 
 class CredentialsInvalid(BackstayError):
@@ -59,9 +50,6 @@ class CredentialsInvalid(BackstayError):
     )
 
 
-CREDENTIALS_INVALID = CredentialsInvalid.kind
-
-
 class AuthenticationFailed(BackstayError):
     kind = ErrorKind(
         code="authentication-failed",
@@ -70,9 +58,6 @@ class AuthenticationFailed(BackstayError):
         meaning="etcd refused the user name, the password or the token.",
         next_step="check --user and --password",
     )
-
-
-AUTHENTICATION_FAILED = AuthenticationFailed.kind
 
 
 class PermissionDenied(BackstayError):
@@ -85,9 +70,6 @@ class PermissionDenied(BackstayError):
     )
 
 
-PERMISSION_DENIED = PermissionDenied.kind
-
-
 class RequestRefused(BackstayError):
     kind = ErrorKind(
         code="request-refused",
@@ -96,9 +78,6 @@ class RequestRefused(BackstayError):
         meaning="etcd answered the request with an error.",
         next_step="read the reason in the message; etcd's log may have more details",
     )
-
-
-REQUEST_REFUSED = RequestRefused.kind
 
 
 class DeadlineExceeded(BackstayError):
@@ -113,9 +92,6 @@ class DeadlineExceeded(BackstayError):
     )
 
 
-DEADLINE_EXCEEDED = DeadlineExceeded.kind
-
-
 class ClusterUnavailable(BackstayError):
     kind = ErrorKind(
         code="cluster-unavailable",
@@ -126,9 +102,6 @@ class ClusterUnavailable(BackstayError):
         next_step="wait for the election and try again; `etcdctl endpoint status --cluster` shows the leader",
         retryable=True,
     )
-
-
-CLUSTER_UNAVAILABLE = ClusterUnavailable.kind
 
 
 class StreamBroken(BackstayError):
@@ -142,9 +115,6 @@ class StreamBroken(BackstayError):
     )
 
 
-STREAM_BROKEN = StreamBroken.kind
-
-
 class SessionEnded(BackstayError):
     kind = ErrorKind(
         code="session-ended",
@@ -154,9 +124,6 @@ class SessionEnded(BackstayError):
         next_step="try again; if the connection is slow, use a lease with a longer time to live (for a lock, with --ttl)",
         retryable=True,
     )
-
-
-SESSION_ENDED = SessionEnded.kind
 
 
 class NoHealthyEndpoint(BackstayError):
@@ -171,9 +138,6 @@ class NoHealthyEndpoint(BackstayError):
     )
 
 
-NO_HEALTHY_ENDPOINT = NoHealthyEndpoint.kind
-
-
 class NoEtcdFound(BackstayError):
     kind = ErrorKind(
         code="no-etcd-found",
@@ -184,9 +148,6 @@ class NoEtcdFound(BackstayError):
     )
 
 
-NO_ETCD_FOUND = NoEtcdFound.kind
-
-
 class EndpointsNotInDns(BackstayError):
     kind = ErrorKind(
         code="endpoints-not-in-dns",
@@ -195,9 +156,6 @@ class EndpointsNotInDns(BackstayError):
         meaning="You specified etcd by a DNS domain, but the domain has no SRV records for etcd.",
         next_step="add records such as `_etcd-client-ssl._tcp.DOMAIN`, or specify the addresses of the members with --endpoints",
     )
-
-
-ENDPOINTS_NOT_IN_DNS = EndpointsNotInDns.kind
 
 
 class MembersDisagree(BackstayError):
@@ -211,9 +169,6 @@ class MembersDisagree(BackstayError):
     )
 
 
-MEMBERS_DISAGREE = MembersDisagree.kind
-
-
 # The machine.
 
 
@@ -225,9 +180,6 @@ class HostRefused(BackstayError):
         meaning="The service manager, the container runtime or the kernel of this host refused a request.",
         next_step="run the command with sudo; if that does not help, correct the problem that the message names",
     )
-
-
-HOST_REFUSED = HostRefused.kind
 
 
 # Certificates and clusters of our own.
@@ -245,9 +197,6 @@ class PkiUnfit(BackstayError):
     )
 
 
-PKI_UNFIT = PkiUnfit.kind
-
-
 class ClusterAbsent(BackstayError):
     kind = ErrorKind(
         code="cluster-absent",
@@ -257,9 +206,6 @@ class ClusterAbsent(BackstayError):
         "missing.",
         next_step="specify the directory of the cluster with --directory, or create a cluster with `backstay cluster up`",
     )
-
-
-CLUSTER_ABSENT = ClusterAbsent.kind
 
 
 class ClusterDiffers(BackstayError):
@@ -273,9 +219,6 @@ class ClusterDiffers(BackstayError):
     )
 
 
-CLUSTER_DIFFERS = ClusterDiffers.kind
-
-
 class ClusterBusy(BackstayError):
     kind = ErrorKind(
         code="cluster-busy",
@@ -285,9 +228,6 @@ class ClusterBusy(BackstayError):
         next_step="wait until the other command has ended, then try again",
         retryable=True,
     )
-
-
-CLUSTER_BUSY = ClusterBusy.kind
 
 
 class ClusterNotReady(BackstayError):
@@ -302,9 +242,6 @@ class ClusterNotReady(BackstayError):
     )
 
 
-CLUSTER_NOT_READY = ClusterNotReady.kind
-
-
 class CompactionRefused(BackstayError):
     kind = ErrorKind(
         code="compaction-refused",
@@ -315,9 +252,6 @@ class CompactionRefused(BackstayError):
         next_step="make a repository available and run the command again; to compact without saving these changes, add "
         "--allow-unsaved",
     )
-
-
-COMPACTION_REFUSED = CompactionRefused.kind
 
 
 class DefragmentRefused(BackstayError):
@@ -332,9 +266,6 @@ class DefragmentRefused(BackstayError):
     )
 
 
-DEFRAGMENT_REFUSED = DefragmentRefused.kind
-
-
 class DefragmentUnfinished(BackstayError):
     kind = ErrorKind(
         code="defragment-unfinished",
@@ -346,9 +277,6 @@ class DefragmentUnfinished(BackstayError):
     )
 
 
-DEFRAGMENT_UNFINISHED = DefragmentUnfinished.kind
-
-
 class EtcdProgramOld(BackstayError):
     kind = ErrorKind(
         code="etcd-program-old",
@@ -357,9 +285,6 @@ class EtcdProgramOld(BackstayError):
         meaning="The etcd program is too old for this data: a newer release of etcd has written the data.",
         next_step="specify a newer etcd program with --etcd FILE",
     )
-
-
-ETCD_PROGRAM_OLD = EtcdProgramOld.kind
 
 
 class EtcdProgramNew(BackstayError):
@@ -373,6 +298,3 @@ class EtcdProgramNew(BackstayError):
         "snapshot restore DIR --data-dir NEW`. NEW gets a new log, which etcd 3.7 "
         "can read",
     )
-
-
-ETCD_PROGRAM_NEW = EtcdProgramNew.kind

@@ -13,9 +13,6 @@ class Usage(BackstayError):
     )
 
 
-USAGE = Usage.kind
-
-
 class CodeUnknown(BackstayError):
     kind = ErrorKind(
         code="code-unknown",
@@ -26,9 +23,6 @@ class CodeUnknown(BackstayError):
     )
 
 
-CODE_UNKNOWN = CodeUnknown.kind
-
-
 class Interrupted(BackstayError):
     kind = ErrorKind(
         code="interrupted",
@@ -37,9 +31,6 @@ class Interrupted(BackstayError):
         meaning="The command was interrupted before it had finished.",
         next_step="run the command again",
     )
-
-
-INTERRUPTED = Interrupted.kind
 
 
 class MemoryExhausted(BackstayError):
@@ -54,9 +45,6 @@ class MemoryExhausted(BackstayError):
     )
 
 
-MEMORY_EXHAUSTED = MemoryExhausted.kind
-
-
 class Unexpected(BackstayError):
     kind = ErrorKind(
         code="unexpected",
@@ -65,6 +53,3 @@ class Unexpected(BackstayError):
         meaning="This is a defect in backstay.",
         next_step="report this defect with the text of the error; `--log-format json` prints the traceback",
     )
-
-
-UNEXPECTED = Unexpected.kind

@@ -14,9 +14,6 @@ class ConfigurationInvalid(BackstayError):
     )
 
 
-CONFIGURATION_INVALID = ConfigurationInvalid.kind
-
-
 class ConfigurationNotFound(BackstayError):
     kind = ErrorKind(
         code="configuration-not-found",
@@ -26,6 +23,3 @@ class ConfigurationNotFound(BackstayError):
         next_step="create a configuration with `backstay config init`, or specify an existing file with --config or "
         "BACKSTAY_CONFIG",
     )
-
-
-CONFIGURATION_NOT_FOUND = ConfigurationNotFound.kind

@@ -18,9 +18,6 @@ class FormatInvalid(BackstayError):
     )
 
 
-FORMAT_INVALID = FormatInvalid.kind
-
-
 class SnapshotInvalid(BackstayError):
     kind = ErrorKind(
         code="snapshot-invalid",
@@ -30,9 +27,6 @@ class SnapshotInvalid(BackstayError):
         next_step="save a new snapshot from a healthy member, or restore an older one that passes `backstay snapshot verify "
         "BACKUP`",
     )
-
-
-SNAPSHOT_INVALID = SnapshotInvalid.kind
 
 
 class TrailerMissing(BackstayError):
@@ -47,9 +41,6 @@ class TrailerMissing(BackstayError):
     )
 
 
-TRAILER_MISSING = TrailerMissing.kind
-
-
 class TrailerMismatch(BackstayError):
     kind = ErrorKind(
         code="trailer-mismatch",
@@ -59,9 +50,6 @@ class TrailerMismatch(BackstayError):
         "saved.",
         next_step="use another copy of this snapshot; `--skip-hash-check` would restore the damage too",
     )
-
-
-TRAILER_MISMATCH = TrailerMismatch.kind
 
 
 class LogInvalid(BackstayError):
@@ -75,9 +63,6 @@ class LogInvalid(BackstayError):
         "client URL of one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay "
         "snapshot verify BACKUP` shows whether a snapshot is damaged",
     )
-
-
-LOG_INVALID = LogInvalid.kind
 
 
 class DirectoryInconsistent(BackstayError):
@@ -96,9 +81,6 @@ class DirectoryInconsistent(BackstayError):
     )
 
 
-DIRECTORY_INCONSISTENT = DirectoryInconsistent.kind
-
-
 class RollForwardUnproven(BackstayError):
     kind = ErrorKind(
         code="roll-forward-unproven",
@@ -110,9 +92,6 @@ class RollForwardUnproven(BackstayError):
     )
 
 
-ROLL_FORWARD_UNPROVEN = RollForwardUnproven.kind
-
-
 class DirectoryInUse(BackstayError):
     kind = ErrorKind(
         code="directory-in-use",
@@ -121,9 +100,6 @@ class DirectoryInUse(BackstayError):
         meaning="A running etcd uses this data directory, and changes its files while backstay reads them.",
         next_step="stop etcd first; or save a snapshot with `backstay snapshot save FILE`, and use that file",
     )
-
-
-DIRECTORY_IN_USE = DirectoryInUse.kind
 
 
 class DirectorySeveralMembers(BackstayError):
@@ -138,9 +114,6 @@ class DirectorySeveralMembers(BackstayError):
     )
 
 
-DIRECTORY_SEVERAL_MEMBERS = DirectorySeveralMembers.kind
-
-
 class JournalStopped(BackstayError):
     kind = ErrorKind(
         code="journal-stopped",
@@ -150,9 +123,6 @@ class JournalStopped(BackstayError):
         "It confirms no more writes until you restart it, because a part of the failed write may be on the disk.",
         next_step="make room on the disk, or replace the disk; then restart the server",
     )
-
-
-JOURNAL_STOPPED = JournalStopped.kind
 
 
 class CheckpointFailed(BackstayError):
@@ -167,9 +137,6 @@ class CheckpointFailed(BackstayError):
     )
 
 
-CHECKPOINT_FAILED = CheckpointFailed.kind
-
-
 class RevisionCompacted(BackstayError):
     kind = ErrorKind(
         code="revision-compacted",
@@ -178,9 +145,6 @@ class RevisionCompacted(BackstayError):
         meaning="The revision is lower than the compact revision: a compaction has deleted its data.",
         next_step="specify the compact revision or a higher one, or use an older snapshot",
     )
-
-
-REVISION_COMPACTED = RevisionCompacted.kind
 
 
 class RevisionFuture(BackstayError):
@@ -193,9 +157,6 @@ class RevisionFuture(BackstayError):
     )
 
 
-REVISION_FUTURE = RevisionFuture.kind
-
-
 class KeyNotFound(BackstayError):
     kind = ErrorKind(
         code="key-not-found",
@@ -204,9 +165,6 @@ class KeyNotFound(BackstayError):
         meaning="The key does not exist at the requested revision.",
         next_step="list the keys with `backstay keys SOURCE PREFIX`",
     )
-
-
-KEY_NOT_FOUND = KeyNotFound.kind
 
 
 class SourceNotFound(BackstayError):
@@ -220,9 +178,6 @@ class SourceNotFound(BackstayError):
     )
 
 
-SOURCE_NOT_FOUND = SourceNotFound.kind
-
-
 class SourceUnreadable(BackstayError):
     kind = ErrorKind(
         code="source-unreadable",
@@ -231,9 +186,6 @@ class SourceUnreadable(BackstayError):
         meaning="The file or directory exists, but this user has no permission to read it.",
         next_step="run the command with sudo, or as a user who may read the file",
     )
-
-
-SOURCE_UNREADABLE = SourceUnreadable.kind
 
 
 class SourceChanged(BackstayError):
@@ -249,9 +201,6 @@ class SourceChanged(BackstayError):
     )
 
 
-SOURCE_CHANGED = SourceChanged.kind
-
-
 class SourceUnknown(BackstayError):
     kind = ErrorKind(
         code="source-unknown",
@@ -260,9 +209,6 @@ class SourceUnknown(BackstayError):
         meaning="This command cannot read this kind of source.",
         next_step="specify a snapshot file, or a data directory (the one that contains `member/`)",
     )
-
-
-SOURCE_UNKNOWN = SourceUnknown.kind
 
 
 # Targets.
@@ -278,9 +224,6 @@ class TargetExists(BackstayError):
     )
 
 
-TARGET_EXISTS = TargetExists.kind
-
-
 class TargetUnwritable(BackstayError):
     kind = ErrorKind(
         code="target-unwritable",
@@ -289,9 +232,6 @@ class TargetUnwritable(BackstayError):
         meaning="The target cannot be written: no permission, or a read-only file system.",
         next_step="specify a target that this user can write to, or run the command as another user",
     )
-
-
-TARGET_UNWRITABLE = TargetUnwritable.kind
 
 
 class TargetFull(BackstayError):
@@ -304,9 +244,6 @@ class TargetFull(BackstayError):
     )
 
 
-TARGET_FULL = TargetFull.kind
-
-
 class InputOutput(BackstayError):
     kind = ErrorKind(
         code="input-output",
@@ -315,9 +252,6 @@ class InputOutput(BackstayError):
         meaning="The operating system reported an input/output error while it read or wrote a file.",
         next_step="look for disk errors with `sudo dmesg` and `smartctl`; if there are any, use another disk",
     )
-
-
-INPUT_OUTPUT = InputOutput.kind
 
 
 # A restore.
@@ -334,9 +268,6 @@ class MembershipInvalid(BackstayError):
     )
 
 
-MEMBERSHIP_INVALID = MembershipInvalid.kind
-
-
 class RestoreUnproven(BackstayError):
     kind = ErrorKind(
         code="restore-unproven",
@@ -346,9 +277,6 @@ class RestoreUnproven(BackstayError):
         next_step="check the disk and the memory of this machine, and restore on another machine; if the error happens there "
         "too, report a bug in backstay",
     )
-
-
-RESTORE_UNPROVEN = RestoreUnproven.kind
 
 
 class FormatError(FormatInvalid):

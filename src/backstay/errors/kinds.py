@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 from enum import Enum, IntEnum
-from typing import Any, ClassVar, Self, cast
+from typing import Any, ClassVar
 
 from backstay.errors.suggest import advice
 
@@ -47,20 +47,12 @@ class ErrorKind:
     next_step: str
     retryable: bool = False
 
-    def error(
-        self, what: str, *, where: str = "", why: str = "", next_step: str = "", details: str = ""
-    ) -> BackstayError:
-        """An error of this kind. If `next_step` is given, it replaces the general next step from the catalogue."""
-        return _classes[self.code](what, where=where, why=why, next_step=next_step, details=details)
-
 
 class BackstayError(Exception):
     """An error that was raised: `what` went wrong, `where`, `why`, and the next step.
 
     Each declared error is a subclass that sets `kind`, which has the code and the exit status. `details` are shown with --debug,
     and are always part of the JSON output.
-
-    `BackstayError(kind, what)` returns an instance of the kind's class, as `OSError(errno, text)` does.
     """
 
     kind: ClassVar[ErrorKind]
@@ -73,32 +65,22 @@ class BackstayError(Exception):
             raise ValueError(f"error code {cls.kind.code!r} is declared twice")
         _classes[cls.kind.code] = cls
 
-    def __new__(cls, *arguments: Any, **keywords: Any) -> Self:
-        if cls is not BackstayError:
-            return super().__new__(cls, *arguments)
-        if not arguments or not isinstance(arguments[0], ErrorKind):
-            raise TypeError("use the class of a declared error, such as `errors.Usage`")
-        return cast(Self, super().__new__(_classes[arguments[0].code]))
-
     def __init__(
-        self,
-        kind_or_what: ErrorKind | str = "",
-        /,
-        what: str = "",
-        *,
-        where: str = "",
-        why: str = "",
-        next_step: str = "",
-        details: str = "",
+        self, what: str = "", *, where: str = "", why: str = "", next_step: str = "", details: str = ""
     ) -> None:
-        if isinstance(kind_or_what, str):
-            what = what or kind_or_what
+        """If `next_step` is given, it replaces the general next step from the catalogue."""
         super().__init__(what)
         self.what = what
         self.where = where
         self.why = why
         self.next_step = next_step or advice(self.kind.next_step)
         self.details = details
+
+    def restated(
+        self, what: str, *, where: str = "", why: str = "", next_step: str = "", details: str = ""
+    ) -> BackstayError:
+        """Return an error with the same code and a new message."""
+        return error_class(self.kind.code)(what, where=where, why=why, next_step=next_step, details=details)
 
     def __str__(self) -> str:
         text = self.what
@@ -118,4 +100,9 @@ _classes: dict[str, type[BackstayError]] = {}
 
 def catalogue() -> dict[str, ErrorKind]:
     """Every declared error by its code, in the order of declaration."""
-    return {code: error_class.kind for code, error_class in _classes.items()}
+    return {code: declared.kind for code, declared in _classes.items()}
+
+
+def error_class(code: str) -> type[BackstayError]:
+    """Return the class that declares `code`. Raises `KeyError` for an unknown code."""
+    return _classes[code]

@@ -14,9 +14,6 @@ class EncryptionConfigInvalid(BackstayError):
     )
 
 
-ENCRYPTION_CONFIG_INVALID = EncryptionConfigInvalid.kind
-
-
 class EncryptionKeysLost(BackstayError):
     kind = ErrorKind(
         code="encryption-keys-lost",
@@ -27,9 +24,6 @@ class EncryptionKeysLost(BackstayError):
         next_step="add --encryption-config with the file that the API server uses now: backstay then copies its keys into the "
         "new file",
     )
-
-
-ENCRYPTION_KEYS_LOST = EncryptionKeysLost.kind
 
 
 class KmsPluginFailed(BackstayError):
@@ -44,9 +38,6 @@ class KmsPluginFailed(BackstayError):
     )
 
 
-KMS_PLUGIN_FAILED = KmsPluginFailed.kind
-
-
 class KmsKeyMissing(BackstayError):
     kind = ErrorKind(
         code="kms-key-missing",
@@ -57,9 +48,6 @@ class KmsKeyMissing(BackstayError):
     )
 
 
-KMS_KEY_MISSING = KmsKeyMissing.kind
-
-
 class ObjectNotFound(BackstayError):
     kind = ErrorKind(
         code="object-not-found",
@@ -68,9 +56,6 @@ class ObjectNotFound(BackstayError):
         meaning="The Kubernetes object does not exist in the source at the revision that was read.",
         next_step="list the objects with `backstay kube get SOURCE TYPE -A`",
     )
-
-
-OBJECT_NOT_FOUND = ObjectNotFound.kind
 
 
 class ObjectUnreadable(BackstayError):
@@ -85,9 +70,6 @@ class ObjectUnreadable(BackstayError):
     )
 
 
-OBJECT_UNREADABLE = ObjectUnreadable.kind
-
-
 class ResourceUnknown(BackstayError):
     kind = ErrorKind(
         code="resource-unknown",
@@ -97,9 +79,6 @@ class ResourceUnknown(BackstayError):
         "the type.",
         next_step="write the type as for kubectl: pods, deploy, deployments.apps; `backstay kube counts SOURCE` lists the kinds",
     )
-
-
-RESOURCE_UNKNOWN = ResourceUnknown.kind
 
 
 class ApiUnreachable(BackstayError):
@@ -114,9 +93,6 @@ class ApiUnreachable(BackstayError):
     )
 
 
-API_UNREACHABLE = ApiUnreachable.kind
-
-
 class ApiForbidden(BackstayError):
     kind = ErrorKind(
         code="api-forbidden",
@@ -127,9 +103,6 @@ class ApiForbidden(BackstayError):
         "ClusterRoleBindings of a kubeadm cluster are deleted, --kubeconfig /etc/kubernetes/super-admin.conf still "
         "works. Since Kubernetes 1.29, `kubeadm init` writes this file on the first control-plane node",
     )
-
-
-API_FORBIDDEN = ApiForbidden.kind
 
 
 class OtherCluster(BackstayError):
@@ -144,9 +117,6 @@ class OtherCluster(BackstayError):
     )
 
 
-OTHER_CLUSTER = OtherCluster.kind
-
-
 class NamespaceEnding(BackstayError):
     kind = ErrorKind(
         code="namespace-ending",
@@ -157,9 +127,6 @@ class NamespaceEnding(BackstayError):
         next_step="run the command again: its plan names the finalizers that hold the namespace, and --replace removes them",
         retryable=True,
     )
-
-
-NAMESPACE_ENDING = NamespaceEnding.kind
 
 
 class PatchInvalid(BackstayError):
@@ -173,9 +140,6 @@ class PatchInvalid(BackstayError):
     )
 
 
-PATCH_INVALID = PatchInvalid.kind
-
-
 class RestoreIncomplete(BackstayError):
     kind = ErrorKind(
         code="restore-incomplete",
@@ -185,9 +149,6 @@ class RestoreIncomplete(BackstayError):
         next_step="fix the problem that the API server reports, and run the same command again",
         retryable=True,
     )
-
-
-RESTORE_INCOMPLETE = RestoreIncomplete.kind
 
 
 class RestoreRefused(BackstayError):
@@ -202,9 +163,6 @@ class RestoreRefused(BackstayError):
     )
 
 
-RESTORE_REFUSED = RestoreRefused.kind
-
-
 class RestoreConflict(BackstayError):
     kind = ErrorKind(
         code="restore-conflict",
@@ -213,9 +171,6 @@ class RestoreConflict(BackstayError):
         meaning="After the restore, some objects in the cluster still differ from the backup.",
         next_step="to see the differences, repeat the restore with --dry-run; to replace an object, add --overwrite TYPE/NAME",
     )
-
-
-RESTORE_CONFLICT = RestoreConflict.kind
 
 
 class KubernetesKey(BackstayError):
@@ -227,6 +182,3 @@ class KubernetesKey(BackstayError):
         "can damage it.",
         next_step="change the object with kubectl, or restore it from a backup with `backstay kube restore SOURCE TYPE/NAME`",
     )
-
-
-KUBERNETES_KEY = KubernetesKey.kind

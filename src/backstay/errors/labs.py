@@ -14,9 +14,6 @@ class LabRefused(BackstayError):
     )
 
 
-LAB_REFUSED = LabRefused.kind
-
-
 class LabUnknown(BackstayError):
     kind = ErrorKind(
         code="lab-unknown",
@@ -27,9 +24,6 @@ class LabUnknown(BackstayError):
     )
 
 
-LAB_UNKNOWN = LabUnknown.kind
-
-
 class LabAbsent(BackstayError):
     kind = ErrorKind(
         code="lab-absent",
@@ -38,9 +32,6 @@ class LabAbsent(BackstayError):
         meaning="No lab is running.",
         next_step="`backstay lab resume` continues a paused lab; `backstay lab start` starts the next lab",
     )
-
-
-LAB_ABSENT = LabAbsent.kind
 
 
 class LabFailed(BackstayError):
@@ -54,9 +45,6 @@ class LabFailed(BackstayError):
     )
 
 
-LAB_FAILED = LabFailed.kind
-
-
 class LabBusy(BackstayError):
     kind = ErrorKind(
         code="lab-busy",
@@ -66,6 +54,3 @@ class LabBusy(BackstayError):
         next_step="wait until the other command has ended",
         retryable=True,
     )
-
-
-LAB_BUSY = LabBusy.kind

@@ -15,9 +15,6 @@ class InstallationUnclear(BackstayError):
     )
 
 
-INSTALLATION_UNCLEAR = InstallationUnclear.kind
-
-
 class LayoutUnsupported(BackstayError):
     kind = ErrorKind(
         code="layout-unsupported",
@@ -29,9 +26,6 @@ class LayoutUnsupported(BackstayError):
         "members, do this for each member, and add its --name, --initial-cluster and --initial-advertise-peer-urls to "
         "the command",
     )
-
-
-LAYOUT_UNSUPPORTED = LayoutUnsupported.kind
 
 
 class SourceUnclear(BackstayError):
@@ -47,9 +41,6 @@ class SourceUnclear(BackstayError):
     )
 
 
-SOURCE_UNCLEAR = SourceUnclear.kind
-
-
 class ClusterHealthy(BackstayError):
     kind = ErrorKind(
         code="cluster-healthy",
@@ -58,9 +49,6 @@ class ClusterHealthy(BackstayError):
         meaning="The cluster is healthy. A recovery could replace its data with older data.",
         next_step="to replace the data anyway, add --cluster-name NAME, where NAME is the --name of the etcd on this host",
     )
-
-
-CLUSTER_HEALTHY = ClusterHealthy.kind
 
 
 class RecoveryUnfinished(BackstayError):
@@ -74,9 +62,6 @@ class RecoveryUnfinished(BackstayError):
     )
 
 
-RECOVERY_UNFINISHED = RecoveryUnfinished.kind
-
-
 class RecoveryAbsent(BackstayError):
     kind = ErrorKind(
         code="recovery-absent",
@@ -85,9 +70,6 @@ class RecoveryAbsent(BackstayError):
         meaning="This host has no recovery to resume or roll back.",
         next_step="to see what a new recovery would do, run `backstay recover --plan`",
     )
-
-
-RECOVERY_ABSENT = RecoveryAbsent.kind
 
 
 class RecoveryOvertaken(BackstayError):
@@ -101,9 +83,6 @@ class RecoveryOvertaken(BackstayError):
     )
 
 
-RECOVERY_OVERTAKEN = RecoveryOvertaken.kind
-
-
 class RecoveryUnproven(BackstayError):
     kind = ErrorKind(
         code="recovery-unproven",
@@ -113,9 +92,6 @@ class RecoveryUnproven(BackstayError):
         next_step="undo the recovery with `backstay recover --rollback`; keep the snapshot, and report this as a bug in "
         "backstay",
     )
-
-
-RECOVERY_UNPROVEN = RecoveryUnproven.kind
 
 
 class StartPrevented(BackstayError):
@@ -129,9 +105,6 @@ class StartPrevented(BackstayError):
     )
 
 
-START_PREVENTED = StartPrevented.kind
-
-
 class ComponentStuck(BackstayError):
     kind = ErrorKind(
         code="component-stuck",
@@ -141,9 +114,6 @@ class ComponentStuck(BackstayError):
         next_step="look for the reason in the log of the kubelet (`journalctl -u kubelet`) or of the component",
         retryable=True,
     )
-
-
-COMPONENT_STUCK = ComponentStuck.kind
 
 
 class ManifestLost(BackstayError):
@@ -156,9 +126,6 @@ class ManifestLost(BackstayError):
         next_step="if the manifest is missing, put it at the path that the message names; if there are two, delete the one that "
         "you do not want",
     )
-
-
-MANIFEST_LOST = ManifestLost.kind
 
 
 # Clusters of several members.
@@ -177,9 +144,6 @@ class MembersRunning(BackstayError):
     )
 
 
-MEMBERS_RUNNING = MembersRunning.kind
-
-
 class MembersUnaccounted(BackstayError):
     kind = ErrorKind(
         code="members-unaccounted",
@@ -192,9 +156,6 @@ class MembersUnaccounted(BackstayError):
         "here, and try again. If the other host is lost for good, add --gone MEMBER instead, where MEMBER is the "
         "--name of the etcd on that host",
     )
-
-
-MEMBERS_UNACCOUNTED = MembersUnaccounted.kind
 
 
 class HostBound(BackstayError):
@@ -213,9 +174,6 @@ class HostBound(BackstayError):
     )
 
 
-HOST_BOUND = HostBound.kind
-
-
 class DirectoryOutdone(BackstayError):
     kind = ErrorKind(
         code="directory-outdone",
@@ -230,9 +188,6 @@ class DirectoryOutdone(BackstayError):
     )
 
 
-DIRECTORY_OUTDONE = DirectoryOutdone.kind
-
-
 class FounderUnknown(BackstayError):
     kind = ErrorKind(
         code="founder-unknown",
@@ -243,9 +198,6 @@ class FounderUnknown(BackstayError):
         next_step="run `backstay recover --join URL --founder ID`, where ID is the id of a member of the recovered cluster. On "
         "the host that you recovered first, `recover` has printed this command at the end of its report",
     )
-
-
-FOUNDER_UNKNOWN = FounderUnknown.kind
 
 
 class JoinRefused(BackstayError):
@@ -259,9 +211,6 @@ class JoinRefused(BackstayError):
     )
 
 
-JOIN_REFUSED = JoinRefused.kind
-
-
 class LeaveRefused(BackstayError):
     kind = ErrorKind(
         code="leave-refused",
@@ -270,9 +219,6 @@ class LeaveRefused(BackstayError):
         meaning="The member cannot be removed now: too few other members are healthy, so the cluster would stop.",
         next_step="repair the other members first; to see what is wrong with them, run `sudo backstay doctor` on their hosts",
     )
-
-
-LEAVE_REFUSED = LeaveRefused.kind
 
 
 class MembershipStuck(BackstayError):
@@ -284,9 +230,6 @@ class MembershipStuck(BackstayError):
         next_step="correct the problem that the message or etcd's log names",
         retryable=True,
     )
-
-
-MEMBERSHIP_STUCK = MembershipStuck.kind
 
 
 class RollbackRefused(BackstayError):
@@ -305,9 +248,6 @@ class RollbackRefused(BackstayError):
     )
 
 
-ROLLBACK_REFUSED = RollbackRefused.kind
-
-
 class RepairRefused(BackstayError):
     kind = ErrorKind(
         code="repair-refused",
@@ -317,9 +257,6 @@ class RepairRefused(BackstayError):
         "changed a file that the repair affects.",
         next_step="run `sudo backstay doctor`, which examines the host as it is now",
     )
-
-
-REPAIR_REFUSED = RepairRefused.kind
 
 
 class HostUnreachable(BackstayError):
@@ -333,9 +270,6 @@ class HostUnreachable(BackstayError):
     )
 
 
-HOST_UNREACHABLE = HostUnreachable.kind
-
-
 class HostsDiffer(BackstayError):
     kind = ErrorKind(
         code="hosts-differ",
@@ -345,6 +279,3 @@ class HostsDiffer(BackstayError):
         "differ.",
         next_step="correct the difference that the message names, then run the same command again",
     )
-
-
-HOSTS_DIFFER = HostsDiffer.kind

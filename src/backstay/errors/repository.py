@@ -14,9 +14,6 @@ class RepositoryMissing(BackstayError):
     )
 
 
-REPOSITORY_MISSING = RepositoryMissing.kind
-
-
 class RepositoryExists(BackstayError):
     kind = ErrorKind(
         code="repository-exists",
@@ -27,9 +24,6 @@ class RepositoryExists(BackstayError):
         next_step="choose an empty location for a new repository. To back up this host into the existing one, copy backstay.toml "
         "from the host that created it, and run `backstay admit REPO --root-key KIT`",
     )
-
-
-REPOSITORY_EXISTS = RepositoryExists.kind
 
 
 class RepositoryUnsafe(BackstayError):
@@ -44,9 +38,6 @@ class RepositoryUnsafe(BackstayError):
     )
 
 
-REPOSITORY_UNSAFE = RepositoryUnsafe.kind
-
-
 class RepositoryNewer(BackstayError):
     kind = ErrorKind(
         code="repository-newer",
@@ -55,9 +46,6 @@ class RepositoryNewer(BackstayError):
         meaning="The repository, or a file in it, has a format that this release of backstay does not support.",
         next_step="upgrade backstay on this host to the release that the other hosts of the repository use",
     )
-
-
-REPOSITORY_NEWER = RepositoryNewer.kind
 
 
 class RecipientsTooFew(BackstayError):
@@ -74,9 +62,6 @@ class RecipientsTooFew(BackstayError):
     )
 
 
-RECIPIENTS_TOO_FEW = RecipientsTooFew.kind
-
-
 class ObjectDamaged(BackstayError):
     kind = ErrorKind(
         code="object-damaged",
@@ -87,9 +72,6 @@ class ObjectDamaged(BackstayError):
         next_step="run `backstay verify REPO --all` to see which backups are damaged; restore another backup, or restore from "
         "another copy of the repository",
     )
-
-
-OBJECT_DAMAGED = ObjectDamaged.kind
 
 
 class ObjectMissing(BackstayError):
@@ -103,9 +85,6 @@ class ObjectMissing(BackstayError):
     )
 
 
-OBJECT_MISSING = ObjectMissing.kind
-
-
 class SweptMeanwhile(BackstayError):
     kind = ErrorKind(
         code="swept-meanwhile",
@@ -117,9 +96,6 @@ class SweptMeanwhile(BackstayError):
     )
 
 
-SWEPT_MEANWHILE = SweptMeanwhile.kind
-
-
 class DocumentTooLarge(BackstayError):
     kind = ErrorKind(
         code="document-too-large",
@@ -129,9 +105,6 @@ class DocumentTooLarge(BackstayError):
         "was changed.",
         next_step="run the command several times, each time for fewer backups",
     )
-
-
-DOCUMENT_TOO_LARGE = DocumentTooLarge.kind
 
 
 class SignatureWrong(BackstayError):
@@ -146,9 +119,6 @@ class SignatureWrong(BackstayError):
     )
 
 
-SIGNATURE_WRONG = SignatureWrong.kind
-
-
 class ChainBroken(BackstayError):
     kind = ErrorKind(
         code="chain-broken",
@@ -159,9 +129,6 @@ class ChainBroken(BackstayError):
         next_step="run `backstay verify REPO --all` to see the damage; use another copy of the repository, or restore a backup "
         "that `backstay list REPO` still shows: give the backup's full id with --at",
     )
-
-
-CHAIN_BROKEN = ChainBroken.kind
 
 
 class RepositoryRolledBack(BackstayError):
@@ -178,9 +145,6 @@ class RepositoryRolledBack(BackstayError):
     )
 
 
-REPOSITORY_ROLLED_BACK = RepositoryRolledBack.kind
-
-
 class KeyUnavailable(BackstayError):
     kind = ErrorKind(
         code="key-unavailable",
@@ -191,9 +155,6 @@ class KeyUnavailable(BackstayError):
         "printed or saved when the repository was created; `backstay recipient list REPO` lists the keys that open "
         "the backups",
     )
-
-
-KEY_UNAVAILABLE = KeyUnavailable.kind
 
 
 class IdentityInvalid(BackstayError):
@@ -208,9 +169,6 @@ class IdentityInvalid(BackstayError):
     )
 
 
-IDENTITY_INVALID = IdentityInvalid.kind
-
-
 class SigningKeyInvalid(BackstayError):
     kind = ErrorKind(
         code="signing-key-invalid",
@@ -223,9 +181,6 @@ class SigningKeyInvalid(BackstayError):
     )
 
 
-SIGNING_KEY_INVALID = SigningKeyInvalid.kind
-
-
 class PointNotFound(BackstayError):
     kind = ErrorKind(
         code="point-not-found",
@@ -234,9 +189,6 @@ class PointNotFound(BackstayError):
         meaning="backstay cannot find the backup that you asked for in the repository.",
         next_step="choose a backup from the list that `backstay list REPO` prints",
     )
-
-
-POINT_NOT_FOUND = PointNotFound.kind
 
 
 class PointUnproven(BackstayError):
@@ -250,9 +202,6 @@ class PointUnproven(BackstayError):
     )
 
 
-POINT_UNPROVEN = PointUnproven.kind
-
-
 class SourceUnsound(BackstayError):
     kind = ErrorKind(
         code="source-unsound",
@@ -264,9 +213,6 @@ class SourceUnsound(BackstayError):
     )
 
 
-SOURCE_UNSOUND = SourceUnsound.kind
-
-
 class RecordTooLarge(BackstayError):
     kind = ErrorKind(
         code="record-too-large",
@@ -276,9 +222,6 @@ class RecordTooLarge(BackstayError):
         next_step="find out which program writes such values, and make them smaller; until then save the cluster with `backstay "
         "snapshot save FILE`",
     )
-
-
-RECORD_TOO_LARGE = RecordTooLarge.kind
 
 
 class CommitLost(BackstayError):
@@ -293,9 +236,6 @@ class CommitLost(BackstayError):
     )
 
 
-COMMIT_LOST = CommitLost.kind
-
-
 class ImportOvertaken(BackstayError):
     kind = ErrorKind(
         code="import-overtaken",
@@ -308,9 +248,6 @@ class ImportOvertaken(BackstayError):
     )
 
 
-IMPORT_OVERTAKEN = ImportOvertaken.kind
-
-
 class StateUnusable(BackstayError):
     kind = ErrorKind(
         code="state-unusable",
@@ -320,9 +257,6 @@ class StateUnusable(BackstayError):
         "and a record of the last backup.",
         next_step="check that the directory exists, that this user can read and write it, and that its disk is not full",
     )
-
-
-STATE_UNUSABLE = StateUnusable.kind
 
 
 class KeyServiceFailed(BackstayError):
@@ -338,9 +272,6 @@ class KeyServiceFailed(BackstayError):
     )
 
 
-KEY_SERVICE_FAILED = KeyServiceFailed.kind
-
-
 class KeyServiceDenied(BackstayError):
     kind = ErrorKind(
         code="key-service-denied",
@@ -350,9 +281,6 @@ class KeyServiceDenied(BackstayError):
         "the key.",
         next_step="check the token or role, and its policy: a backup needs the permission `encrypt`, a restore needs `decrypt`",
     )
-
-
-KEY_SERVICE_DENIED = KeyServiceDenied.kind
 
 
 class WriterRevoked(BackstayError):
@@ -367,9 +295,6 @@ class WriterRevoked(BackstayError):
     )
 
 
-WRITER_REVOKED = WriterRevoked.kind
-
-
 class CopyDiverged(BackstayError):
     kind = ErrorKind(
         code="copy-diverged",
@@ -380,9 +305,6 @@ class CopyDiverged(BackstayError):
         "this error.) The command has stopped, and has changed no file that existed at the target.",
         next_step="find out which of the two repositories is correct; then copy the correct one to an empty location",
     )
-
-
-COPY_DIVERGED = CopyDiverged.kind
 
 
 class CompanionsSealed(BackstayError):
@@ -397,9 +319,6 @@ class CompanionsSealed(BackstayError):
     )
 
 
-COMPANIONS_SEALED = CompanionsSealed.kind
-
-
 class CompanionsMissing(BackstayError):
     kind = ErrorKind(
         code="companions-missing",
@@ -410,9 +329,6 @@ class CompanionsMissing(BackstayError):
         next_step="check with `backstay show REPO --at ID --identity FILE` whether another backup has the files, or copy the "
         "files from another control plane host",
     )
-
-
-COMPANIONS_MISSING = CompanionsMissing.kind
 
 
 class CompanionUnreadable(BackstayError):
@@ -428,9 +344,6 @@ class CompanionUnreadable(BackstayError):
     )
 
 
-COMPANION_UNREADABLE = CompanionUnreadable.kind
-
-
 class RetentionRefused(BackstayError):
     kind = ErrorKind(
         code="retention-refused",
@@ -442,9 +355,6 @@ class RetentionRefused(BackstayError):
         next_step="check the plan with `backstay retention plan REPO`; if the plan is correct, add --allow CHECK for each "
         "safety check that the error names in parentheses",
     )
-
-
-RETENTION_REFUSED = RetentionRefused.kind
 
 
 class RetentionChanged(BackstayError):
@@ -459,9 +369,6 @@ class RetentionChanged(BackstayError):
     )
 
 
-RETENTION_CHANGED = RetentionChanged.kind
-
-
 class BackupProtected(BackstayError):
     kind = ErrorKind(
         code="backup-protected",
@@ -473,9 +380,6 @@ class BackupProtected(BackstayError):
     )
 
 
-BACKUP_PROTECTED = BackupProtected.kind
-
-
 class PointNotExpired(BackstayError):
     kind = ErrorKind(
         code="point-not-expired",
@@ -485,9 +389,6 @@ class PointNotExpired(BackstayError):
         next_step="list the marked backups with `backstay list REPO --expired`; a deleted backup may still exist in another "
         "copy of the repository",
     )
-
-
-POINT_NOT_EXPIRED = PointNotExpired.kind
 
 
 class LeaseHeld(BackstayError):
@@ -502,9 +403,6 @@ class LeaseHeld(BackstayError):
     )
 
 
-LEASE_HELD = LeaseHeld.kind
-
-
 class LeaseLost(BackstayError):
     kind = ErrorKind(
         code="lease-lost",
@@ -514,6 +412,3 @@ class LeaseLost(BackstayError):
         "over the lock. So the command stopped, and deleted nothing more.",
         next_step="run the command again when the other host has finished: the next run does the rest of the work",
     )
-
-
-LEASE_LOST = LeaseLost.kind

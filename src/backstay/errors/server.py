@@ -14,9 +14,6 @@ class SettingInvalid(BackstayError):
     )
 
 
-SETTING_INVALID = SettingInvalid.kind
-
-
 class SettingUnsupported(BackstayError):
     kind = ErrorKind(
         code="setting-unsupported",
@@ -26,9 +23,6 @@ class SettingUnsupported(BackstayError):
         next_step="remove the setting, or start real etcd instead. etcd can use the same data directory, but does not decrypt "
         "values that were encrypted with --encryption-config",
     )
-
-
-SETTING_UNSUPPORTED = SettingUnsupported.kind
 
 
 class SeveralMembersWanted(BackstayError):
@@ -43,9 +37,6 @@ class SeveralMembersWanted(BackstayError):
     )
 
 
-SEVERAL_MEMBERS_WANTED = SeveralMembersWanted.kind
-
-
 class ListeningFailed(BackstayError):
     kind = ErrorKind(
         code="listening-failed",
@@ -55,9 +46,6 @@ class ListeningFailed(BackstayError):
         "or the server's user may not listen on this port.",
         next_step="choose another address, or stop the process that uses the port (`sudo ss -ltnp` shows its name)",
     )
-
-
-LISTENING_FAILED = ListeningFailed.kind
 
 
 class ServerCertificateUnusable(BackstayError):
@@ -71,9 +59,6 @@ class ServerCertificateUnusable(BackstayError):
     )
 
 
-SERVER_CERTIFICATE_UNUSABLE = ServerCertificateUnusable.kind
-
-
 class StoreKeyMissing(BackstayError):
     kind = ErrorKind(
         code="store-key-missing",
@@ -83,9 +68,6 @@ class StoreKeyMissing(BackstayError):
         "Nothing was changed.",
         next_step="start the server with `--encryption-config FILE`, where FILE has the keys of this store",
     )
-
-
-STORE_KEY_MISSING = StoreKeyMissing.kind
 
 
 class StoreNotStarted(BackstayError):
@@ -98,9 +80,6 @@ class StoreNotStarted(BackstayError):
     )
 
 
-STORE_NOT_STARTED = StoreNotStarted.kind
-
-
 class StoreDefect(BackstayError):
     kind = ErrorKind(
         code="store-defect",
@@ -110,6 +89,3 @@ class StoreDefect(BackstayError):
         "answer may or may not have been applied.",
         next_step="start the server again, and report the bug with the server's log",
     )
-
-
-STORE_DEFECT = StoreDefect.kind

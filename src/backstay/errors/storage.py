@@ -15,9 +15,6 @@ class StorageUnreachable(BackstayError):
     )
 
 
-STORAGE_UNREACHABLE = StorageUnreachable.kind
-
-
 class StorageBusy(BackstayError):
     kind = ErrorKind(
         code="storage-busy",
@@ -27,9 +24,6 @@ class StorageBusy(BackstayError):
         next_step="try again later",
         retryable=True,
     )
-
-
-STORAGE_BUSY = StorageBusy.kind
 
 
 class StorageBrokenOff(BackstayError):
@@ -43,9 +37,6 @@ class StorageBrokenOff(BackstayError):
     )
 
 
-STORAGE_BROKEN_OFF = StorageBrokenOff.kind
-
-
 class StorageDenied(BackstayError):
     kind = ErrorKind(
         code="storage-denied",
@@ -55,9 +46,6 @@ class StorageDenied(BackstayError):
         "wrong or do not allow this operation.",
         next_step="check the key or password, its permissions, and the clock of this host",
     )
-
-
-STORAGE_DENIED = StorageDenied.kind
 
 
 class StorageArchived(BackstayError):
@@ -72,9 +60,6 @@ class StorageArchived(BackstayError):
     )
 
 
-STORAGE_ARCHIVED = StorageArchived.kind
-
-
 class StorageHostUnknown(BackstayError):
     kind = ErrorKind(
         code="storage-host-unknown",
@@ -84,9 +69,6 @@ class StorageHostUnknown(BackstayError):
         next_step="get the server's key with `ssh-keyscan HOST`, compare its fingerprint with the fingerprint on the server, "
         "and add the key to `known_hosts`",
     )
-
-
-STORAGE_HOST_UNKNOWN = StorageHostUnknown.kind
 
 
 class StorageCertificate(BackstayError):
@@ -99,9 +81,6 @@ class StorageCertificate(BackstayError):
         next_step="if this host does not trust the CA, add the file with the CA's certificate to the location, as in "
         "`s3://BUCKET/PREFIX?ca=/path/of/ca.pem`; otherwise, replace the certificate of the server",
     )
-
-
-STORAGE_CERTIFICATE = StorageCertificate.kind
 
 
 class StorageFull(BackstayError):
@@ -117,9 +96,6 @@ class StorageFull(BackstayError):
     )
 
 
-STORAGE_FULL = StorageFull.kind
-
-
 class StorageAbsent(BackstayError):
     kind = ErrorKind(
         code="storage-absent",
@@ -131,9 +107,6 @@ class StorageAbsent(BackstayError):
     )
 
 
-STORAGE_ABSENT = StorageAbsent.kind
-
-
 class StorageFailed(BackstayError):
     kind = ErrorKind(
         code="storage-failed",
@@ -142,9 +115,6 @@ class StorageFailed(BackstayError):
         meaning="The storage answered with an error, and another attempt would probably fail too.",
         next_step="read the reason in the message; if the storage is a server, its log may have more details",
     )
-
-
-STORAGE_FAILED = StorageFailed.kind
 
 
 class StorageNameUnreadable(BackstayError):
@@ -158,9 +128,6 @@ class StorageNameUnreadable(BackstayError):
     )
 
 
-STORAGE_NAME_UNREADABLE = StorageNameUnreadable.kind
-
-
 class StorageUnsupported(BackstayError):
     kind = ErrorKind(
         code="storage-unsupported",
@@ -169,9 +136,6 @@ class StorageUnsupported(BackstayError):
         meaning="The storage does not support an operation that backstay needs here.",
         next_step="use another storage, or another version of its server",
     )
-
-
-STORAGE_UNSUPPORTED = StorageUnsupported.kind
 
 
 class StorageReadOnly(BackstayError):
@@ -185,9 +149,6 @@ class StorageReadOnly(BackstayError):
     )
 
 
-STORAGE_READ_ONLY = StorageReadOnly.kind
-
-
 class BlobNotFound(BackstayError):
     kind = ErrorKind(
         code="blob-not-found",
@@ -196,9 +157,6 @@ class BlobNotFound(BackstayError):
         meaning="The storage has no object with this name.",
         next_step="check the name in a list of the objects, for example with `ls` or `aws s3 ls`",
     )
-
-
-BLOB_NOT_FOUND = BlobNotFound.kind
 
 
 class BlobExists(BackstayError):
@@ -211,9 +169,6 @@ class BlobExists(BackstayError):
     )
 
 
-BLOB_EXISTS = BlobExists.kind
-
-
 class BlobNameInvalid(BackstayError):
     kind = ErrorKind(
         code="blob-name-invalid",
@@ -223,9 +178,6 @@ class BlobNameInvalid(BackstayError):
         "too long, has unusual characters, or has a part that begins with a dot.",
         next_step="use letters, digits and `._+=@,-`, with `/` between the parts",
     )
-
-
-BLOB_NAME_INVALID = BlobNameInvalid.kind
 
 
 class BlobTooLarge(BackstayError):
@@ -240,9 +192,6 @@ class BlobTooLarge(BackstayError):
     )
 
 
-BLOB_TOO_LARGE = BlobTooLarge.kind
-
-
 class LocationInvalid(BackstayError):
     kind = ErrorKind(
         code="location-invalid",
@@ -252,9 +201,6 @@ class LocationInvalid(BackstayError):
         next_step="use `DIR`, `file:///DIR`, `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`, "
         "`az://CONTAINER/PREFIX?account=NAME`, `gs://BUCKET/PREFIX` or `sftp://USER@HOST:PORT/DIR`",
     )
-
-
-LOCATION_INVALID = LocationInvalid.kind
 
 
 class StorageDriverMissing(BackstayError):
@@ -267,9 +213,6 @@ class StorageDriverMissing(BackstayError):
     )
 
 
-STORAGE_DRIVER_MISSING = StorageDriverMissing.kind
-
-
 class BlobLocked(BackstayError):
     kind = ErrorKind(
         code="blob-locked",
@@ -278,9 +221,6 @@ class BlobLocked(BackstayError):
         meaning="The storage protects the object until a date (object lock), so backstay cannot delete it before that date.",
         next_step="wait until that date; then `backstay retention sweep REPO` deletes the object",
     )
-
-
-BLOB_LOCKED = BlobLocked.kind
 
 
 class LockUnsupported(BackstayError):
@@ -292,9 +232,6 @@ class LockUnsupported(BackstayError):
         next_step="use an S3 bucket with object lock and versioning, or give backstay credentials that are not allowed to "
         "delete objects",
     )
-
-
-LOCK_UNSUPPORTED = LockUnsupported.kind
 
 
 def is_refusal(problem: BackstayError) -> bool:

@@ -70,7 +70,7 @@ class Client(Closing):
         return self._caller.unary(method, request, endpoint=endpoint, timeout_seconds=timeout_seconds)
 
     def log_in(self) -> None:
-        """Log in now, and not only at the first call. Raises `AUTHENTICATION_FAILED`."""
+        """Log in now, and not only at the first call. Raises `AuthenticationFailed`."""
         self._caller.log_in()
 
     def close(self) -> None:

@@ -42,7 +42,7 @@ class Endpoint:
     def parse(cls, text: str, *, default_scheme: Scheme = "http") -> Endpoint:
         """`text` as etcdctl accepts it: `HOST`, `HOST:PORT`, `http[s]://HOST[:PORT]`, `unix[s]:PATH`.
 
-        Raises `USAGE` for anything else.
+        Raises `Usage` for anything else.
         """
         stripped = text.strip()
         written, separator, rest = stripped.partition("://")
@@ -121,7 +121,7 @@ def _has_needless_brackets(text: str) -> bool:
 def _bad_endpoint(text: str, why: str) -> errors.BackstayError:
     better = meant_endpoint(text)
     step = f"write it as `{better}`" if better else "write an endpoint such as `https://127.0.0.1:2379`"
-    return errors.USAGE.error(f"`{text}` is not an endpoint", why=why, next_step=step)
+    return errors.Usage(f"`{text}` is not an endpoint", why=why, next_step=step)
 
 
 def meant_endpoint(text: str) -> str:
@@ -171,15 +171,15 @@ class Credentials:
         register_secret(self.password, self.token)
         if bool(self.cert) != bool(self.key):
             given, missing = ("--cert", "--key") if self.cert else ("--key", "--cert")
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"{given} is given without {missing}",
                 why="etcd accepts a client certificate only together with its private key",
                 next_step=f"add {missing}, or omit {given}",
             )
         if self.user and self.token:
-            raise errors.USAGE.error("a user name and a token cannot be used together", next_step="omit one of them")
+            raise errors.Usage("a user name and a token cannot be used together", next_step="omit one of them")
         if self.password and not self.user:
-            raise errors.USAGE.error("a password is given without a user name", next_step="give the name with --user")
+            raise errors.Usage("a password is given without a user name", next_step="give the name with --user")
 
     def with_defaults(self, defaults: Credentials) -> Credentials:
         """These credentials, with the certificates of `defaults` where they have none."""
@@ -225,14 +225,12 @@ class ConnectionOptions:
 
     def __post_init__(self) -> None:
         if not self.endpoints:
-            raise errors.USAGE.error(
-                "no endpoint is given", next_step="add --endpoints with the address of an etcd member"
-            )
+            raise errors.Usage("no endpoint is given", next_step="add --endpoints with the address of an etcd member")
         for name in ("dial_timeout", "command_timeout", "long_timeout", "idle_timeout", "watch_resume"):
             if getattr(self, f"{name}_seconds") <= 0:
                 special = {"watch_resume": "time to resume a watch", "long_timeout": "timeout of long requests"}
                 words = special.get(name, name.replace("_", " "))
-                raise errors.USAGE.error(f"the {words} must be more than 0 seconds")
+                raise errors.Usage(f"the {words} must be more than 0 seconds")
 
     @classmethod
     def of(cls, endpoints: Iterable[str], credentials: Credentials | None = None) -> ConnectionOptions:

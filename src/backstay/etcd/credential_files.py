@@ -7,7 +7,7 @@ from backstay import errors
 
 
 def unreadable(path: str, problem: OSError, *, flag: str = "") -> errors.BackstayError:
-    """`CREDENTIALS_UNREADABLE` for `path`. The next step suggests sudo, or the group that may read the file."""
+    """`CredentialsUnreadable` for `path`. The next step suggests sudo, or the group that may read the file."""
     what = f"cannot read `{path}`" + (f" ({flag})" if flag else "")
     why = problem.strerror or str(problem)
     if isinstance(problem, PermissionError):
@@ -17,7 +17,7 @@ def unreadable(path: str, problem: OSError, *, flag: str = "") -> errors.Backsta
         step = "check the path"
     else:
         step = ""
-    return errors.CREDENTIALS_UNREADABLE.error(what, where=path, why=why, next_step=step)
+    return errors.CredentialsUnreadable(what, where=path, why=why, next_step=step)
 
 
 def _readable_by_group(path: Path) -> str:

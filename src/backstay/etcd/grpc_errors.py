@@ -49,14 +49,14 @@ _NOT_PROPOSED = (NO_LEADER, "raft proposal dropped", "etcdserver: rpc not suppor
 _ABANDONED = "context canceled"
 """A member that stops gives up its running requests with this text. They may still be applied."""
 
-_KIND_BY_TEXT: tuple[tuple[str, errors.ErrorKind], ...] = (
-    ("required revision has been compacted", errors.REVISION_COMPACTED),
-    ("required revision is a future revision", errors.REVISION_FUTURE),
-    ("permission denied", errors.PERMISSION_DENIED),
-    ("authentication failed", errors.AUTHENTICATION_FAILED),
-    *((text, errors.AUTHENTICATION_FAILED) for text in _TOKEN_REFUSALS),
-    ("etcdserver: request timed out", errors.DEADLINE_EXCEEDED),
-    ("context deadline exceeded", errors.DEADLINE_EXCEEDED),
+_KIND_BY_TEXT: tuple[tuple[str, type[errors.BackstayError]], ...] = (
+    ("required revision has been compacted", errors.RevisionCompacted),
+    ("required revision is a future revision", errors.RevisionFuture),
+    ("permission denied", errors.PermissionDenied),
+    ("authentication failed", errors.AuthenticationFailed),
+    *((text, errors.AuthenticationFailed) for text in _TOKEN_REFUSALS),
+    ("etcdserver: request timed out", errors.DeadlineExceeded),
+    ("context deadline exceeded", errors.DeadlineExceeded),
 )
 
 _TLS_SIGNS = ("handshake", "certificate", "wrong_version_number", "wrong version number", "ssl", "tls")
@@ -112,33 +112,31 @@ def translate_text(
     doing = f"the request {doing}" if "/" in doing else doing
     for fragment, kind in _KIND_BY_TEXT:
         if fragment in text:
-            return kind.error(_what(kind, doing), where=where, why=text, next_step=_step(text))
+            return kind(_what(kind, doing), where=where, why=text, next_step=_step(text))
     if code is StatusCode.DEADLINE_EXCEEDED:
-        return errors.DEADLINE_EXCEEDED.error(f"etcd did not complete {doing} in time", where=where, why=text)
+        return errors.DeadlineExceeded(f"etcd did not complete {doing} in time", where=where, why=text)
     if code is StatusCode.UNAVAILABLE:
         if _is_from_etcd(text):
-            return errors.CLUSTER_UNAVAILABLE.error(f"etcd cannot serve {doing} now", where=where, why=text)
+            return errors.ClusterUnavailable(f"etcd cannot serve {doing} now", where=where, why=text)
         lowered = text.lower()
         if endpoint.is_tls and any(sign in lowered for sign in _TLS_SIGNS):
-            return errors.ENDPOINT_TLS.error(f"the TLS connection to {endpoint} failed", where=where, why=text)
-        return errors.ENDPOINT_UNREACHABLE.error(f"no connection to {endpoint}", where=where, why=text)
+            return errors.EndpointTls(f"the TLS connection to {endpoint} failed", where=where, why=text)
+        return errors.EndpointUnreachable(f"no connection to {endpoint}", where=where, why=text)
     if code is StatusCode.PERMISSION_DENIED:
-        return errors.PERMISSION_DENIED.error(_what(errors.PERMISSION_DENIED, doing), where=where, why=text)
+        return errors.PermissionDenied(_what(errors.PermissionDenied, doing), where=where, why=text)
     if code is StatusCode.UNAUTHENTICATED:
-        return errors.AUTHENTICATION_FAILED.error(_what(errors.AUTHENTICATION_FAILED, doing), where=where, why=text)
-    return errors.REQUEST_REFUSED.error(
-        f"etcd refused {doing}", where=where, why=text or code.name, next_step=_step(text)
-    )
+        return errors.AuthenticationFailed(_what(errors.AuthenticationFailed, doing), where=where, why=text)
+    return errors.RequestRefused(f"etcd refused {doing}", where=where, why=text or code.name, next_step=_step(text))
 
 
-def _what(kind: errors.ErrorKind, doing: str) -> str:
+def _what(kind: type[errors.BackstayError], doing: str) -> str:
     return {
-        errors.REVISION_COMPACTED.code: f"{doing} needs a revision that etcd has already compacted",
-        errors.REVISION_FUTURE.code: f"{doing} needs a revision that does not exist yet",
-        errors.PERMISSION_DENIED.code: f"etcd's access control refused {doing}",
-        errors.AUTHENTICATION_FAILED.code: f"etcd rejected the user, the password or the token of {doing}",
-        errors.DEADLINE_EXCEEDED.code: f"etcd did not complete {doing} in time",
-    }[kind.code]
+        errors.RevisionCompacted: f"{doing} needs a revision that etcd has already compacted",
+        errors.RevisionFuture: f"{doing} needs a revision that does not exist yet",
+        errors.PermissionDenied: f"etcd's access control refused {doing}",
+        errors.AuthenticationFailed: f"etcd rejected the user, the password or the token of {doing}",
+        errors.DeadlineExceeded: f"etcd did not complete {doing} in time",
+    }[kind]
 
 
 def _step(text: str) -> str:

@@ -68,7 +68,7 @@ class SnapshotChoice:
 def check_health(options: ConnectionOptions, *, clock: Clock | None = None) -> tuple[EndpointHealth, ...]:
     """The health of every endpoint of `options`, in their order; all are checked at the same time.
 
-    Raises only errors of the client's own configuration: `CREDENTIALS_UNREADABLE`, `CREDENTIALS_INVALID`.
+    Raises only errors of the client's own configuration: `CredentialsUnreadable`, `CredentialsInvalid`.
     """
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(Client(options.only(endpoint), clock=clock)) for endpoint in options.endpoints]
@@ -121,7 +121,7 @@ def choose_snapshot_member(healths: Sequence[EndpointHealth]) -> SnapshotChoice:
 
     Learners, members with a CORRUPT alarm, and members far behind are skipped. Without a quorum, the member with the highest
     applied index is chosen, and `why` says so: in that case an administrator needs exactly this copy. Raises
-    `NO_HEALTHY_ENDPOINT` with the answer of each endpoint.
+    `NoHealthyEndpoint` with the answer of each endpoint.
     """
     answering = [health for health in healths if health.status is not None and not health.is_corrupt]
     voters = [health for health in answering if health.status is not None and not health.status.is_learner]
@@ -184,4 +184,4 @@ def _none_fit(healths: Sequence[EndpointHealth]) -> errors.BackstayError:
         else:
             verdict = "no answer"
         said.append(f"{health.endpoint}: {verdict}")
-    return errors.NO_HEALTHY_ENDPOINT.error("no member can provide a snapshot", why="; ".join(said))
+    return errors.NoHealthyEndpoint("no member can provide a snapshot", why="; ".join(said))

@@ -61,7 +61,7 @@ def _is_from(member: MemberId, health: EndpointHealth) -> bool:
 def _as_failure(health: EndpointHealth) -> EndpointHealth:
     if health.status is None:
         return health
-    problem = errors.ENDPOINT_UNREACHABLE.error(
+    problem = errors.EndpointUnreachable(
         f"another member answers at its address: {hex_id(health.status.header.member_id)}",
         where=str(health.endpoint),
         next_step="give the address of each member with --endpoints",

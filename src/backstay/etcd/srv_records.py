@@ -18,7 +18,7 @@ _SECONDS = 5.0
 
 
 def endpoints_in_dns(domain: str, service: str = "", *, needs_tls: bool = False) -> tuple[str, ...]:
-    """The URLs of the members, with TLS first. If `needs_tls` is set, only URLs with TLS. Raises `ENDPOINTS_NOT_IN_DNS`.
+    """The URLs of the members, with TLS first. If `needs_tls` is set, only URLs with TLS. Raises `EndpointsNotInDns`.
 
     This function first calls the audit hooks of this process. A test lab uses such a hook to refuse names outside the lab.
     """
@@ -34,7 +34,7 @@ def endpoints_in_dns(domain: str, service: str = "", *, needs_tls: bool = False)
             problems.append(f"{name}: {problem}")
     if found:
         return tuple(found)
-    raise errors.ENDPOINTS_NOT_IN_DNS.error(
+    raise errors.EndpointsNotInDns(
         f"found no DNS SRV records of etcd for the domain {domain}", where=domain, why="; ".join(problems)
     )
 

@@ -105,16 +105,16 @@ def user_key(data: Buffer, start: int, end: int) -> bytes:
 
 
 def check_revision(at: int, current: Revision, compact_revision: Revision, rule: HashRule = CURRENT_RULE) -> Revision:
-    """The revision for `at` (0: the current one). Raises `REVISION_FUTURE` or `REVISION_COMPACTED`."""
+    """The revision for `at` (0: the current one). Raises `RevisionFuture` or `RevisionCompacted`."""
     wanted = current if at == 0 else Revision(at)
     if wanted > current:
-        raise errors.REVISION_FUTURE.error(
+        raise errors.RevisionFuture(
             "mvcc: required revision is a future revision",
             why=f"revision {wanted} was requested, the newest is {current}",
         )
     lowest = compact_revision if rule.answers_at_compact_revision else compact_revision + 1
     if wanted < lowest and at != 0:
-        raise errors.REVISION_COMPACTED.error(
+        raise errors.RevisionCompacted(
             "mvcc: required revision has been compacted", why=f"revision {wanted} was requested, the oldest is {lowest}"
         )
     return wanted

@@ -49,7 +49,7 @@ class Crictl:
             "stop", "--timeout", str(timeout_seconds), container.id, seconds=COMMAND_SECONDS + timeout_seconds
         )
         if done.returncode != 0:
-            raise errors.HOST_REFUSED.error(
+            raise errors.HostRefused(
                 f"cannot stop the container {container.name}",
                 where=container.id,
                 why=done.stderr.strip(),

@@ -14,12 +14,12 @@ _DIRECTORIES = ("/usr/local/bin", "/usr/bin", "/snap/bin")
 
 
 def run_docker(host: Host, *words: str, timeout: float | None = None) -> str:
-    """The output of a command of docker. Raises `HOST_REFUSED`."""
+    """The output of a command of docker. Raises `HostRefused`."""
     return _run(host, "docker", words, timeout)
 
 
 def run_compose(host: Host, *words: str) -> None:
-    """Run docker's plugin for compose, or else the older program. Raises `HOST_REFUSED`."""
+    """Run docker's plugin for compose, or else the older program. Raises `HostRefused`."""
     try:
         run_docker(host, "compose", "version", timeout=ANSWER_SECONDS)
     except errors.HostRefused:
@@ -41,10 +41,10 @@ def is_container_running(host: Host, name: str) -> Maybe[bool]:
 def _run(host: Host, name: str, words: tuple[str, ...], timeout: float | None) -> str:
     program = shutil.which(name, path=os.pathsep.join(str(host.path(path)) for path in _DIRECTORIES))
     if program is None:
-        raise errors.HOST_REFUSED.error(f"cannot run {name}", why="it is not installed in the usual places")
+        raise errors.HostRefused(f"cannot run {name}", why="it is not installed in the usual places")
     done = run_command([program, *words], variables=("DOCKER_*",), timeout=timeout)
     if done.returncode != 0:
-        raise errors.HOST_REFUSED.error(
+        raise errors.HostRefused(
             f"{name} has refused the command `{words[0]}`",
             why=done.stderr.strip(),
             next_step="check that docker runs and that the container exists: `sudo docker ps --all`",

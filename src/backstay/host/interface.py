@@ -142,19 +142,19 @@ class UnitControl(Protocol):
         ...
 
     def stop(self, unit: str) -> None:
-        """Stop the unit, and wait until it has stopped. Raises `HOST_REFUSED`."""
+        """Stop the unit, and wait until it has stopped. Raises `HostRefused`."""
         ...
 
     def start(self, unit: str) -> None:
-        """Start the unit and wait until the manager reports success. Raises `HOST_REFUSED`."""
+        """Start the unit and wait until the manager reports success. Raises `HostRefused`."""
         ...
 
     def restart(self, unit: str) -> None:
-        """Stop and start the unit in one job, which the manager finishes even if this process ends. Raises `HOST_REFUSED`."""
+        """Stop and start the unit in one job, which the manager finishes even if this process ends. Raises `HostRefused`."""
         ...
 
     def reload(self) -> None:
-        """Reload all unit files. Raises `HOST_REFUSED`."""
+        """Reload all unit files. Raises `HostRefused`."""
         ...
 
 
@@ -180,7 +180,7 @@ class ContainerControl(Protocol):
         ...
 
     def stop(self, container: Container, timeout_seconds: int) -> None:
-        """Stop `container`. Raises `HOST_REFUSED`."""
+        """Stop `container`. Raises `HostRefused`."""
         ...
 
 
@@ -259,7 +259,7 @@ class Host(Protocol):
         ...
 
     def signal(self, pid: int, number: int) -> None:
-        """Send a signal; it is not an error if the process has already ended. Raises `HOST_REFUSED` without permission."""
+        """Send a signal; it is not an error if the process has already ended. Raises `HostRefused` without permission."""
         ...
 
     def is_running(self, pid: int) -> bool:

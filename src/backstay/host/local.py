@@ -175,7 +175,7 @@ class LocalHost:
         except ProcessLookupError:
             return
         except PermissionError as problem:
-            raise errors.HOST_REFUSED.error(
+            raise errors.HostRefused(
                 f"cannot send a signal to process {pid}",
                 why=str(problem.strerror),
                 next_step="run the command with sudo",

@@ -46,7 +46,7 @@ def owner_of_restored(directory: Path) -> tuple[int, int] | None:
 
 
 def give_restored(directory: Path, *paths: Path | None) -> None:
-    """Give `paths`, which were restored, to the owner for the data directory `directory`. Raises `TARGET_UNWRITABLE`."""
+    """Give `paths`, which were restored, to the owner for the data directory `directory`. Raises `TargetUnwritable`."""
     owner = owner_of_restored(directory)
     for path in paths:
         if owner is not None and path is not None:

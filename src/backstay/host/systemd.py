@@ -74,11 +74,11 @@ class Systemd:
         self._act("daemon-reload")
 
     def enable(self, units: Sequence[str]) -> None:
-        """Start the units, now and at every boot. Raises `HOST_REFUSED`."""
+        """Start the units, now and at every boot. Raises `HostRefused`."""
         self._act("enable", "--now", *units)
 
     def disable(self, units: Sequence[str]) -> None:
-        """Stop the units, and do not start them at boot any more. Raises `HOST_REFUSED`."""
+        """Stop the units, and do not start them at boot any more. Raises `HostRefused`."""
         self._act("disable", "--now", *units)
 
     def output(self, unit: str) -> tuple[str, ...]:
@@ -103,7 +103,7 @@ class Systemd:
         while done.returncode == TIMED_OUT and self.state(words[-1]) in _STATES.values():
             done = self._run(*words)
         if done.returncode != 0:
-            raise errors.HOST_REFUSED.error(
+            raise errors.HostRefused(
                 f"`{arguments(['systemctl', *words])}` failed",
                 where=words[-1],
                 why=done.stderr.strip(),

@@ -21,10 +21,10 @@ class Release(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> Release:
-        """The release in `text`, as users and `gitVersion` write it. Raises `USAGE`."""
+        """The release in `text`, as users and `gitVersion` write it. Raises `Usage`."""
         found = _TEXT.fullmatch(text.strip())
         if found is None:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"{text!r} is not a release of Kubernetes", next_step="write a release such as 1.34 or v1.34.4"
             )
         return cls(int(found[1]), int(found[2]))

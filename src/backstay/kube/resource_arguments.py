@@ -48,7 +48,7 @@ class Question:
         return len(self.requests) == 1 and bool(self.requests[0].name or self.requests[0].key)
 
     def found(self, request: ObjectRequest, objects: Objects) -> Iterator[KubernetesObject]:
-        """The objects of one request, in the order of their keys. Raises `OBJECT_NOT_FOUND` for a missing name or key."""
+        """The objects of one request, in the order of their keys. Raises `ObjectNotFound` for a missing name or key."""
         if request.key:
             yield objects.look_up(request.key)
             return
@@ -71,9 +71,9 @@ class Question:
 
 
 def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everywhere: bool) -> Question:
-    """Parse the words of a command line. Raises `USAGE` and `RESOURCE_UNKNOWN`."""
+    """Parse the words of a command line. Raises `Usage` and `ResourceUnknown`."""
     if not words:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the command needs a resource type or an etcd key",
             next_step="add a type, such as pods, or a key, such as /registry/pods/default/web",
         )
@@ -86,7 +86,7 @@ def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everyw
         dict.fromkeys(resource for word in words[0].split(",") if word for resource in _meant(word, objects))
     )
     if not resources:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the command needs a resource type or an etcd key",
             next_step="add a type, such as pods, or a key, such as /registry/pods/default/web",
         )
@@ -99,7 +99,7 @@ def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everyw
 def _slashed(word: str, objects: Objects) -> ObjectRequest:
     kind, slash, name = word.partition("/")
     if not slash or not kind or not name or "," in kind:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{word!r} does not have the form TYPE/NAME",
             next_step="write every object as TYPE/NAME, such as pods/web; or one type and then names, such as pods web db",
         )
@@ -117,7 +117,7 @@ def not_found(resource: Resource, name: str, namespace: str | None, objects: Obj
     """The error for an object that was not found, with a hint, such as another namespace with an object of this name."""
     what = f'{resource.group_resource} "{name}" not found'
     where = f"namespace {namespace}" if namespace else f"revision {objects.revision}"
-    return errors.OBJECT_NOT_FOUND.error(what, where=where, next_step=_hint(resource, name, namespace, objects))
+    return errors.ObjectNotFound(what, where=where, next_step=_hint(resource, name, namespace, objects))
 
 
 def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects) -> str:
@@ -159,13 +159,13 @@ class Wanted(NamedTuple):
 def chosen(words: Sequence[str], objects: Objects, namespace: str | None, is_added: IsAdded | None = None) -> Wanted:
     """Parse the words of `kube export`: whole types, or single objects in any namespace.
 
-    Raises `RESOURCE_UNKNOWN`, `OBJECT_NOT_FOUND`, and `USAGE` if several namespaces have an object with that name.
+    Raises `ResourceUnknown`, `ObjectNotFound`, and `Usage` if several namespaces have an object with that name.
     """
     words = [part for word in words for part in parts_of(word)]
     slashed = ["/" in word for word in words]
     if any(slashed):
         if not all(slashed):
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "one command cannot have both types (pods) and single objects (pods/web)",
                 next_step="run the command twice: once with the types, and once with the objects",
             )
@@ -215,13 +215,13 @@ def replaced(
 
 
 def _type(word: str, objects: Objects) -> Resource:
-    """The resource for a word. Raises `RESOURCE_UNKNOWN`, with a hint if the word is the name of a namespace."""
+    """The resource for a word. Raises `ResourceUnknown`, with a hint if the word is the name of a namespace."""
     try:
         return objects.find(word)
     except errors.BackstayError as problem:
         if objects.get(objects.find("namespaces"), word) is None:
             raise
-        raise errors.RESOURCE_UNKNOWN.error(
+        raise errors.ResourceUnknown(
             problem.what, why=f"{word} is a namespace", next_step=f"choose the namespace with {fragment('-n {}', word)}"
         ) from problem
 
@@ -248,7 +248,7 @@ def _one(word: str, objects: Objects, namespace: str | None, is_added: IsAdded |
         raise not_found(resource, name, namespace if resource.namespaced else None, objects)
     if len(heads) > 1:
         namespaces = _some([head.identity.namespace for head in heads])
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{len(heads)} {resource.resource} have the name {name}",
             why=f"in {namespaces}",
             next_step="choose one namespace with -n NAMESPACE",
@@ -349,12 +349,12 @@ def excluded_by(
     namespace: str | None,
     is_in_cluster: Callable[[Resource, str], bool] = lambda resource, name: False,
 ) -> Excluded:
-    """Parse the words of --exclude. Raises `USAGE`, `RESOURCE_UNKNOWN` and `OBJECT_NOT_FOUND`: a typo would exclude nothing."""
+    """Parse the words of --exclude. Raises `Usage`, `ResourceUnknown` and `ObjectNotFound`: a typo would exclude nothing."""
     names = set()
     for word in (part for argument in words for part in parts_of(argument) or [argument]):
         kind, slash, name = word.partition("/")
         if not kind.strip(",") or (slash and not name) or "/" in name:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"{word!r} does not have the form TYPE or TYPE/NAME",
                 where="--exclude",
                 next_step="write a type or an object as for kubectl: secrets, configmap/app, namespace/test",
@@ -365,15 +365,15 @@ def excluded_by(
                 raise not_found(resource, name, None, objects)
             names.add((resource.group_resource, name))
     if namespace and ("namespaces", namespace) in names:
-        raise errors.USAGE.error(f"the namespace {namespace} is both selected and excluded", where="--exclude")
+        raise errors.Usage(f"the namespace {namespace} is both selected and excluded", where="--exclude")
     return Excluded(frozenset(names))
 
 
 def refuse_excluded(excluded: Excluded, objects: Objects, resources: Sequence[Resource], keys: Set[bytes]) -> None:
-    """Raise `USAGE` if the user has asked for a type or an object by name, and has also excluded it."""
+    """Raise `Usage` if the user has asked for a type or an object by name, and has also excluded it."""
     identities = filter(None, map(objects.layout.identify, sorted(keys)))
     both = [str(identity) for identity in identities if excluded.has(identity)]
     if resources and all((resource.group_resource, "") in excluded.names for resource in resources):
         both.append(f"the type {resources[0].group_resource}")
     if both:
-        raise errors.USAGE.error(f"{both[0]} is both selected and excluded", where="--exclude")
+        raise errors.Usage(f"{both[0]} is both selected and excluded", where="--exclude")

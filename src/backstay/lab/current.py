@@ -28,7 +28,7 @@ class Current:
         """The settings of the lab's last start."""
         found = read_settings(self.place)
         if found is None:
-            raise errors.LAB_FAILED.error(
+            raise errors.LabFailed(
                 f"the files of {self.lab.name} are incomplete",
                 where=str(self.place.behind),
                 next_step=f"`{suggest(OWN, 'backstay lab reset {}', self.lab.name)}` creates the lab again; "

@@ -117,15 +117,15 @@ def name_of(typed: str) -> str:
 
 
 def words_of(name: str) -> Words:
-    """The texts of a lab, without loading its code. Raises `LAB_UNKNOWN`."""
+    """The texts of a lab, without loading its code. Raises `LabUnknown`."""
     if name not in NAMES:
-        raise errors.LAB_UNKNOWN.error(f"the lab {name!r} does not exist", next_step=f"the labs are {', '.join(NAMES)}")
+        raise errors.LabUnknown(f"the lab {name!r} does not exist", next_step=f"the labs are {', '.join(NAMES)}")
     content = tomllib.loads((_FOLDER / name / "words.toml").read_text(encoding="utf-8"))
     return Words(**{**content, "name": name, "hints": tuple(content["hints"])})
 
 
 def load(name: str) -> Lab:
-    """A lab, ready to start. Raises `LAB_UNKNOWN`."""
+    """A lab, ready to start. Raises `LabUnknown`."""
     words = words_of(name)
     lab = importlib.import_module(f"backstay.lab.labs.{name}").make(words)
     assert isinstance(lab, Lab)

@@ -120,7 +120,7 @@ class SampleCluster:
         return log.parents[2]
 
     def run(self, line: str) -> str:
-        """Run a line of the story without the user's variables, and return its result. Raises `LAB_FAILED`."""
+        """Run a line of the story without the user's variables, and return its result. Raises `LabFailed`."""
         home = str(self.directory)
         words = command_of(line)
         expected = ExitStatus.OK
@@ -138,7 +138,7 @@ class SampleCluster:
             check=False,
         )
         if done.returncode not in (ExitStatus.OK, expected):
-            raise errors.LAB_FAILED.error(
+            raise errors.LabFailed(
                 f"the demo has failed: `{line}` ended with status {done.returncode}",
                 why=done.stdout + done.stderr,
                 next_step="check that the directory for temporary files has 300 MB free; otherwise report this as a bug",
@@ -154,7 +154,7 @@ def command_of(line: str) -> list[str]:
 
 @contextmanager
 def sample_cluster(etcd: str | None = None) -> Iterator[SampleCluster]:
-    """Start the cluster, whose processes and files are gone after the block. Its drill uses `etcd`. Raises `LAB_FAILED`."""
+    """Start the cluster, whose processes and files are gone after the block. Its drill uses `etcd`. Raises `LabFailed`."""
     with tempfile.TemporaryDirectory(prefix="backstay-demo-") as directory:
         lab_dir = LabDirectory(Path(directory).resolve())
         lab_dir.make()

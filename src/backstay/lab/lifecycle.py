@@ -88,7 +88,7 @@ class Practice:
         return found
 
     def inside(self) -> Current:
-        """Move this process into the namespaces of the running lab; returns the lab. Raises `LAB_ABSENT`."""
+        """Move this process into the namespaces of the running lab; returns the lab. Raises `LabAbsent`."""
         current = self.current()
         supervisor = find_supervisor(current.place) if current is not None else None
         if current is None or supervisor is None:
@@ -98,9 +98,9 @@ class Practice:
                 if current is not None
                 else "`backstay lab start` starts the next lab"
             )
-            raise errors.LAB_ABSENT.error(name, next_step=step)
+            raise errors.LabAbsent(name, next_step=step)
         if supervisor.room and not linux_namespaces.enter(supervisor.pid, supervisor.room):
-            raise errors.LAB_ABSENT.error(
+            raise errors.LabAbsent(
                 f"this shell belongs to an earlier run of the lab `{current.lab.name}`",
                 next_step="type `exit`, then `backstay lab resume`",
             )
@@ -111,7 +111,7 @@ class Practice:
         refuse_machine()
         refuse_full_disk(self.place)
         if lab.needs_etcd and start.engine is None:
-            raise errors.ETCD_PROGRAM_MISSING.error(
+            raise errors.EtcdProgramMissing(
                 f"the lab `{lab.name}` needs a real etcd, because backstay's own store has only one member",
                 next_step="download etcd from github.com/etcd-io/etcd/releases, and put the program on the PATH or give its path "
                 "with --etcd. Do not install Debian's package etcd-server: it creates /var/lib/etcd, and labs do not run on a "
@@ -144,7 +144,7 @@ class Practice:
                 lab.harm(scene)
             except (BackstayError, OSError, TimeoutError) as problem:
                 stop_supervisor(lab_dir)
-                raise errors.LAB_FAILED.error(
+                raise errors.LabFailed(
                     f"the lab `{lab.name}` could not be set up", where=str(lab_dir.behind), why=str(problem)
                 ) from problem
             current = Current(lab, lab_dir, Attempt(lab.name, began=now(), is_blind=start.is_blind, held_since=now()))
@@ -154,11 +154,11 @@ class Practice:
             return current, supervisor
 
     def resume(self, start: Start, name: str = "") -> tuple[Current, Supervisor]:
-        """Continue the lab that was paused last, or the lab `name`; a running lab is paused. Raises `LAB_ABSENT`."""
+        """Continue the lab that was paused last, or the lab `name`; a running lab is paused. Raises `LabAbsent`."""
         refuse_machine()
         if name and name != self.progress.current:
             if name not in self.left():
-                raise errors.LAB_ABSENT.error(
+                raise errors.LabAbsent(
                     f"you have no unfinished attempt at the lab {name}",
                     next_step=f"start the lab with `{suggest(OWN, 'backstay lab start {}', name)}`",
                 )
@@ -166,7 +166,7 @@ class Practice:
             self._make_current(name)
         current = self.current()
         if current is None:
-            raise errors.LAB_ABSENT.error("there is no lab to continue")
+            raise errors.LabAbsent("there is no lab to continue")
         with self.place.held():
             found = find_supervisor(current.place)
             if found is not None:
@@ -177,7 +177,7 @@ class Practice:
             has_room = before is not None and bool(before["room"])
             taken = [] if has_room else [port for port in settings.ports.values() if not _is_free(port)]
             if taken:
-                raise errors.LAB_FAILED.error(
+                raise errors.LabFailed(
                     f"another program now uses port {taken[0]}, which the lab {current.lab.name} needs",
                     next_step="end that program, or start the lab from the beginning with `backstay lab reset`",
                 )
@@ -314,24 +314,24 @@ CLUSTER_MARKS = (Path("etc/kubernetes/manifests"), Path("var/lib/etcd"))
 
 
 def refuse_machine(marks: tuple[Path, ...] = CLUSTER_MARKS) -> None:
-    """Raise `LAB_REFUSED` for root, and on machines that belong to a cluster."""
+    """Raise `LabRefused` for root, and on machines that belong to a cluster."""
     paths = (machine.root() / mark for mark in marks)
     found = [str(path) for path in paths if os.path.lexists(path)]
     if found:
-        raise errors.LAB_REFUSED.error(
+        raise errors.LabRefused(
             "labs do not run here, because this machine may be part of a cluster",
             where=", ".join(found),
-            why=errors.LAB_REFUSED.meaning,
+            why=errors.LabRefused.kind.meaning,
         )
     if os.geteuid() == 0:
-        raise errors.LAB_REFUSED.error(
+        raise errors.LabRefused(
             "labs do not run as root",
-            why=errors.LAB_REFUSED.meaning,
+            why=errors.LabRefused.kind.meaning,
             next_step="run the command as an ordinary user, without sudo; in a container: `useradd -m learner; su - learner`",
         )
 
 
 def refuse_full_disk(labs_dir: LabsDirectory, needed: int = NEEDED_BYTES) -> None:
-    """Raise `TARGET_FULL` if the disk has less free space than a lab needs."""
+    """Raise `TargetFull` if the disk has less free space than a lab needs."""
     step = "free some space; `backstay lab clean` removes the directories of labs, but keeps progress and notes"
     require_room(labs_dir.directory, needed, "a lab", next_step=step)

@@ -117,7 +117,7 @@ def bench(
 
 
 def prove(lab: Lab, engine: EtcdProgram | None, tools: str, watching: Progress, now: Callable[[], float]) -> Proof:
-    """Solve a lab with a reference solution. Raises `LAB_FAILED` if the judge does not accept it, or accepts the untouched lab."""
+    """Solve a lab with a reference solution. Raises `LabFailed` if the judge does not accept it, or accepts the untouched lab."""
     begun = now()
     with bench(lab, engine, watching) as desk:
         watching.begin("judging the untouched state", None)
@@ -146,4 +146,4 @@ def prove(lab: Lab, engine: EtcdProgram | None, tools: str, watching: Progress, 
 
 
 def _failed(lab: Lab, why: str) -> errors.BackstayError:
-    return errors.LAB_FAILED.error(f"the reference solution did not solve {lab.name}", why=why)
+    return errors.LabFailed(f"the reference solution did not solve {lab.name}", why=why)

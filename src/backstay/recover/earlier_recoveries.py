@@ -30,7 +30,7 @@ class EarlierRecovery:
 
 
 def earlier_recoveries(host: Host, etcd: Installation | None) -> list[EarlierRecovery]:
-    """The recoveries that have begun a cluster with `etcd`, or for None with any etcd here. Raises `FORMAT_INVALID`."""
+    """The recoveries that have begun a cluster with `etcd`, or for None with any etcd here. Raises `FormatInvalid`."""
     recoveries = []
     for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
         lines = journal_lines.read(path)
@@ -51,7 +51,7 @@ def earlier_recoveries(host: Host, etcd: Installation | None) -> list[EarlierRec
 
 
 def given_up_directories(host: Host) -> set[Path]:
-    """The data directories that a person has given up, by joining a cluster with the member's name. Raises `FORMAT_INVALID`."""
+    """The data directories that a person has given up, by joining a cluster with the member's name. Raises `FormatInvalid`."""
     given_up = set[Path]()
     for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
         lines = journal_lines.read(path)

@@ -139,13 +139,13 @@ class RecoveryJournal(Journal):
 
 
 def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: Task = Task.BOOTSTRAP) -> RecoveryJournal:
-    """Create the journal of a new recovery. Raises `TARGET_EXISTS` if another recovery has begun in the same second."""
+    """Create the journal of a new recovery. Raises `TargetExists` if another recovery has begun in the same second."""
     named = {} if task is Task.BOOTSTRAP else {"task": task}
     return RecoveryJournal.create(directory / plan.id, disk, clock, **named, plan=to_json(plan))
 
 
 def newest(directory: Path, disk: Disk, clock: Clock, data_dir: Path | None = None) -> RecoveryJournal | None:
-    """The newest plan that still counts, or None; with `data_dir`, among those of that etcd. Raises `FORMAT_INVALID`."""
+    """The newest plan that still counts, or None; with `data_dir`, among those of that etcd. Raises `FormatInvalid`."""
     has_started_again = False
     undone = None
     for path in journal_lines.paths(directory, newest_first=True):

@@ -37,7 +37,7 @@ class Journal:
 
     @classmethod
     def create(cls, directory: Path, disk: Disk, clock: Clock, **fields: Any) -> Self:
-        """Begin a journal in `directory` with the line of its plan. Raises `TARGET_EXISTS` if there is one already."""
+        """Begin a journal in `directory` with the line of its plan. Raises `TargetExists` if there is one already."""
         with translated(directory):
             make_directories(disk, directory, MODE)
         line = {"kind": "plan", "at": clock.now().isoformat(), **fields}
@@ -46,7 +46,7 @@ class Journal:
 
     @classmethod
     def open(cls, path: Path, disk: Disk, clock: Clock) -> Self:
-        """Read the journal at `path`. Raises `FORMAT_INVALID`."""
+        """Read the journal at `path`. Raises `FormatInvalid`."""
         try:
             return cls(path, read(path), disk, clock)
         except MALFORMED as problem:
@@ -88,7 +88,7 @@ def paths(directory: Path, *, newest_first: bool = False) -> Iterator[Path]:
 def read(path: Path) -> list[dict[str, Any]]:
     """The lines of one journal. A last line without a line break is ignored: the power failed while it was written.
 
-    Raises `FORMAT_INVALID`.
+    Raises `FormatInvalid`.
     """
     whole = path.read_bytes()
     try:
@@ -104,7 +104,7 @@ def plan_fields(lines: list[dict[str, Any]]) -> dict[str, Any]:
 
 def unreadable(path: Path, problem: Exception) -> BackstayError:
     """The error for a journal that this release does not understand."""
-    return errors.FORMAT_INVALID.error(
+    return errors.FormatInvalid(
         "the journal of a recovery cannot be read",
         where=str(path),
         why=str(problem),

@@ -25,7 +25,7 @@ ADMINISTRATOR = f"{HOSTS_DIRECTORY}/administrator"
 
 @contextlib.contextmanager
 def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[Path]:
-    """Lock the directory of this host's recoveries, and yield it. Raises `RECOVERY_UNFINISHED` if another command works here.
+    """Lock the directory of this host's recoveries, and yield it. Raises `RecoveryUnfinished` if another command works here.
 
     Only a confirmed recovery or repair takes this lock, so its writes yield to no etcd.
     With `has_driver`, the caller is a part of the command that holds `ADMINISTRATOR`.
@@ -38,7 +38,7 @@ def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[P
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise errors.RECOVERY_UNFINISHED.error(
+            raise errors.RecoveryUnfinished(
                 "another recovery or repair is running on this host",
                 where=str(directory),
                 next_step="wait until that command has ended, then run the same command again",
@@ -52,14 +52,14 @@ def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[P
 
 
 def refuse_other_administrator(host: Host) -> None:
-    """Raise `RECOVERY_UNFINISHED` while a command for several hosts works on this one."""
+    """Raise `RecoveryUnfinished` while a command for several hosts works on this one."""
     if is_locked(host.path(ADMINISTRATOR)):
         raise other_administrator(host)
 
 
 def other_administrator(host: Host) -> errors.BackstayError:
     """The error for whoever finds `ADMINISTRATOR` locked."""
-    return errors.RECOVERY_UNFINISHED.error(
+    return errors.RecoveryUnfinished(
         "another command with --hosts or --statefulset is working on this host",
         why=host.path(ADMINISTRATOR).read_text(encoding="utf-8", errors="replace"),
         next_step="wait until that command has ended. If its machine is lost, this host is free again within a minute",

@@ -109,20 +109,20 @@ class Recovery:
         return Recovery(replace(self._tools, unpacking=unpacking))
 
     def refuse_unfinished(self) -> None:
-        """Raise `RECOVERY_UNFINISHED` if a recovery must be resumed or rolled back first. Changes nothing."""
+        """Raise `RecoveryUnfinished` if a recovery must be resumed or rolled back first. Changes nothing."""
         journal = self._newest()
         if journal is None or journal.state not in UNFINISHED:
             return
         _refuse_unresumable(journal)
         if running_recovery(self._tools.host, self._tools.disk, self._tools.clock) is not None:
-            raise errors.RECOVERY_UNFINISHED.error(
+            raise errors.RecoveryUnfinished(
                 f"the recovery {journal.plan.id} is still running",
                 where=str(journal.path),
                 why=describe_progress(journal),
                 next_step=advice("`sudo backstay recover --resume` shows its progress and its report"),
             )
         source = f" from {journal.plan.source}" if isinstance(journal.plan, RecoverPlan) else ""
-        raise errors.RECOVERY_UNFINISHED.error(
+        raise errors.RecoveryUnfinished(
             f"the recovery {journal.plan.id}{source} is not finished",
             where=str(journal.path),
             next_step=resume_advice(journal),
@@ -130,7 +130,7 @@ class Recovery:
 
     @contextlib.contextmanager
     def planning(self, *, ignores_join: bool = False) -> Iterator[None]:
-        """If the block fails because another recovery has begun to move files, raise `RECOVERY_UNFINISHED` instead.
+        """If the block fails because another recovery has begun to move files, raise `RecoveryUnfinished` instead.
 
         A command for all hosts `ignores_join`: a join cannot be finished once its cluster is lost.
         """
@@ -205,9 +205,9 @@ class Recovery:
         return line_with_answer(survivor, self.voter(survivor.name))
 
     def refuse_founding(self) -> None:
-        """Raise `RECOVERY_UNFINISHED` if this host has begun to found a cluster: then it cannot vote for another host."""
+        """Raise `RecoveryUnfinished` if this host has begun to found a cluster: then it cannot vote for another host."""
         if self.is_founding():
-            raise errors.RECOVERY_UNFINISHED.error(
+            raise errors.RecoveryUnfinished(
                 "you cannot use `--stand-by --for NAME` here, because this host has already begun to create the new cluster",
                 where=str(self._tools.host.path(journals.DIRECTORY)),
                 next_step=advice(
@@ -252,7 +252,7 @@ class Recovery:
         The temporary directory `fetched` becomes the plan's `staging`, so that --resume needs neither the repository nor a key.
         For the same reason, the files of `saved_pki` are stored beside the journal.
 
-        Raises `RECOVERY_UNFINISHED`, `RECOVERY_OVERTAKEN`, and the errors of the steps. These errors name the next command.
+        Raises `RecoveryUnfinished`, `RecoveryOvertaken`, and the errors of the steps. These errors name the next command.
         """
         report: RecoverReport = self._begin(plan, Task.BOOTSTRAP, source, fetched, built, saved_pki)
         return report
@@ -263,7 +263,7 @@ class Recovery:
         return report
 
     def stand_by(self, plan: StandByPlan, answers: Answers = NO_ANSWERS) -> StandByReport:
-        """Stop the control plane of this host, even if a recovery is unfinished. Raises `HOST_BOUND`, and as `begin` does.
+        """Stop the control plane of this host, even if a recovery is unfinished. Raises `HostBound`, and as `begin` does.
 
         If this host is bound to another host, it stays bound, unless `answers` release it and the plan names a founder.
         """
@@ -278,12 +278,12 @@ class Recovery:
     def resume(self, answers: Answers = NO_ANSWERS) -> Any:
         """Finish the open recovery and return its report. If a member of a recovered cluster stands by, start it again.
 
-        Raises `RECOVERY_ABSENT`, `RECOVERY_UNFINISHED`, `HOST_BOUND` unless `answers` release the host, and the errors of `begin`.
+        Raises `RecoveryAbsent`, `RecoveryUnfinished`, `HostBound` unless `answers` release the host, and the errors of `begin`.
         """
         with self._locked() as directory:
             journal = self._newest()
             if journal is None or journal.state in (State.FINISHED, State.ROLLED_BACK):
-                raise errors.RECOVERY_ABSENT.error(
+                raise errors.RecoveryAbsent(
                     "this host has no interrupted recovery that could be resumed",
                     where=str(directory),
                     why=f"the recovery {journal.plan.id} is finished" if journal is not None else "",
@@ -303,8 +303,8 @@ class Recovery:
     ) -> RollbackReport:
         """Put the old data and the manifests back, from any state. `before` means the same as in `rollback_loss`.
 
-        Raises `RECOVERY_ABSENT`, `HOST_BOUND` unless `answers` release the host, `ROLLBACK_REFUSED` while another host serves the
-        new cluster or if the loss needs the `cluster_name`, `START_PREVENTED`, and the errors of stopping, moving and starting.
+        Raises `RecoveryAbsent`, `HostBound` unless `answers` release the host, `RollbackRefused` while another host serves the
+        new cluster or if the loss needs the `cluster_name`, `StartPrevented`, and the errors of stopping, moving and starting.
         """
         with self._locked():
             journal, standby = self._rollback_target(before)
@@ -349,14 +349,14 @@ class Recovery:
                 control_plane.stop_and_hold(self._work(journal))
 
     def require_restartable(self, plan: HostPlan) -> None:
-        """Raise `START_PREVENTED` if a component of `plan` runs, and might not start again now."""
+        """Raise `StartPrevented` if a component of `plan` runs, and might not start again now."""
         tools = self._tools
         if not tools.skip_preflight:
             members = Members(tools.host, disk=tools.disk, clock=tools.clock, aside=plan.aside)
             control_plane.require_restartable(map(members.of_component, plan.components))
 
     def require_stopped_by_hand(self, plan: HostPlan) -> None:
-        """Raise `DIRECTORY_IN_USE` if the etcd of `plan` runs, and only a person can stop it."""
+        """Raise `DirectoryInUse` if the etcd of `plan` runs, and only a person can stop it."""
         if not plan.start_command:
             return
         (etcd,) = plan.components
@@ -367,7 +367,7 @@ class Recovery:
             raise
 
     def require_undoable(self, journal: RecoveryJournal) -> None:
-        """Raise `SOURCE_NOT_FOUND` if the old data is gone, and `START_PREVENTED`."""
+        """Raise `SourceNotFound` if the old data is gone, and `StartPrevented`."""
         if journal.state in (State.RUNNING, State.FINISHED):
             _refuse_without_old_data(journal)
         if journal.state is State.FINISHED:
@@ -388,10 +388,10 @@ class Recovery:
                     journal.advance(Event.END_ROLLBACK)
 
     def rollback_loss(self, before: str = "", cluster_name: str = "") -> RollbackLoss:
-        """The recovery that a rollback would take back, and the writes since. Raises `RECOVERY_ABSENT` if there is none.
+        """The recovery that a rollback would take back, and the writes since. Raises `RecoveryAbsent` if there is none.
 
         If a host stands by and was recovered earlier, it has two states to go back to. Then `before` must be the id of the earlier
-        recovery: an empty `before` raises `ROLLBACK_REFUSED`, and any other id raises `RECOVERY_ABSENT`.
+        recovery: an empty `before` raises `RollbackRefused`, and any other id raises `RecoveryAbsent`.
         Raises as `refuse_emptying` does, unless other hosts may have the old data.
         """
         journal, _ = self._rollback_target(before)
@@ -488,7 +488,7 @@ class Recovery:
         refuse_going_back_alone(standby.plan, work.credentials, work.clock)
         earlier = self._recovery_under(standby)
         if earlier is None:
-            raise errors.RECOVERY_ABSENT.error(
+            raise errors.RecoveryAbsent(
                 "there is no interrupted recovery to resume",
                 where=str(standby.path),
                 why="this host is stopped only because somebody ran `backstay recover --stand-by` here",
@@ -525,10 +525,10 @@ class Recovery:
                 raise ambiguous_rollback(target.plan, has_ended=target.state is State.FINISHED)
         where = str(self._tools.host.path(journals.DIRECTORY))
         if target is None or target.state is State.ROLLED_BACK:
-            raise errors.RECOVERY_ABSENT.error("this host has no recovery that could be undone", where=where)
+            raise errors.RecoveryAbsent("this host has no recovery that could be undone", where=where)
         if before and target.plan.id != before:
             command = suggest(OWN, "backstay recover --rollback --before {}", target.plan.id)
-            raise errors.RECOVERY_ABSENT.error(
+            raise errors.RecoveryAbsent(
                 f"cannot undo the recovery {before}",
                 where=where,
                 why=f"only the recovery {target.plan.id} can be undone",
@@ -592,16 +592,16 @@ def _instead_of_rollback(journal: RecoveryJournal) -> str:
 
 
 def _refuse_unresumable(journal: RecoveryJournal) -> None:
-    """Raise `RECOVERY_UNFINISHED` if a join has failed for good, or if a rollback has begun to put the old data back."""
+    """Raise `RecoveryUnfinished` if a join has failed for good, or if a rollback has begun to put the old data back."""
     if journal.final_failure and journal.state is State.RUNNING:
-        raise errors.RECOVERY_UNFINISHED.error(
+        raise errors.RecoveryUnfinished(
             f"the join {journal.plan.id} has failed, and cannot be resumed",
             where=str(journal.path),
             why=journal.final_failure,
             next_step=resume_advice(journal),
         )
     if journal.state in IN_ROLLBACK:
-        raise errors.RECOVERY_UNFINISHED.error(
+        raise errors.RecoveryUnfinished(
             f"the rollback of the recovery {journal.plan.id} has begun, but is not finished",
             where=str(journal.path),
             next_step=resume_advice(journal),
@@ -609,21 +609,21 @@ def _refuse_unresumable(journal: RecoveryJournal) -> None:
 
 
 def _refuse_overtaken(plan: HostPlan, newest: RecoveryJournal | None) -> None:
-    """Raise `RECOVERY_OVERTAKEN` if another recovery has begun since the plan was made: two people may plan at once."""
+    """Raise `RecoveryOvertaken` if another recovery has begun since the plan was made: two people may plan at once."""
     if newest is not None and (newest.visible_since >= datetime.fromisoformat(plan.began) or newest.plan.id >= plan.id):
-        raise errors.RECOVERY_OVERTAKEN.error(
+        raise errors.RecoveryOvertaken(
             f"another recovery of this host has begun in the meantime: {newest.plan.id}", where=str(newest.path)
         )
 
 
 def _refuse_without_old_data(journal: RecoveryJournal) -> None:
-    """Raise `SOURCE_NOT_FOUND` if somebody has removed the old data."""
+    """Raise `SourceNotFound` if somebody has removed the old data."""
     exchanged = journal.result("exchange")
     if exchanged is None:
         return
     missing = [path for path in exchanged["kept"] if not file_status.exists(Path(path))]
     if missing:
-        raise errors.SOURCE_NOT_FOUND.error(
+        raise errors.SourceNotFound(
             f"cannot undo the recovery {journal.plan.id}, because somebody has deleted the old data",
             where=", ".join(missing),
             next_step=advice("to return to older data, recover from a backup: `sudo backstay recover --from FILE`"),

@@ -45,14 +45,14 @@ class LeaveReport:
 def plan_leave(facts: HostFacts, name: str, clock: Clock, expected: Collection[str] = ()) -> LeavePlan:
     """Make the plan. `name` may also be one of the hosts that are `expected` to join: then the plan has no `member`.
 
-    Raises `USAGE` for an unknown name, and `LEAVE_REFUSED` if the cluster would lose its majority.
+    Raises `Usage` for an unknown name, and `LeaveRefused` if the cluster would lose its majority.
     """
     credentials = facts.etcd.credentials
     try:
         with Client(with_short_deadline([facts.etcd.endpoint], credentials), clock=clock) as client:
             members = after_election(client.cluster.members, clock).members
     except WITHOUT_LEADER as problem:
-        raise errors.LEAVE_REFUSED.error(
+        raise errors.LeaveRefused(
             "the cluster has no majority, so it cannot remove a member",
             where=facts.etcd.endpoint,
             why=problem.what,
@@ -69,13 +69,13 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock, expected: Collection[s
         return LeavePlan(member="", name=name, is_here=False, endpoints=(), remaining=remaining, notices=(notice,))
     if leaving is None:
         known = ", ".join(member.name or hex_id(member.member_id) for member in members)
-        raise errors.USAGE.error(f"the cluster has no member `{name}`", where="--leave", why=f"its members are {known}")
+        raise errors.Usage(f"the cluster has no member `{name}`", where="--leave", why=f"its members are {known}")
     others = [member for member in members if member is not leaving]
     located = locate_members(others, with_short_deadline([facts.etcd.endpoint], credentials), clock)
     serving = {member: str(health.endpoint) for member, health in located.items() if health.problem is None}
     voters = [member for member in others if not member.is_learner]
     if not voters:
-        raise errors.LEAVE_REFUSED.error(
+        raise errors.LeaveRefused(
             f"cannot remove {name}, the last member",
             where=facts.etcd.endpoint,
             why="a cluster needs at least one member",
@@ -85,7 +85,7 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock, expected: Collection[s
         )
     silent = [voter.name or hex_id(voter.member_id) for voter in voters if voter.member_id not in serving]
     if 2 * len(silent) >= len(voters):
-        raise errors.LEAVE_REFUSED.error(
+        raise errors.LeaveRefused(
             f"cannot remove {name}: the healthy members would not be a majority",
             where=facts.etcd.endpoint,
             why=f"{', '.join(silent)} {'does' if len(silent) == 1 else 'do'} not answer",
@@ -108,9 +108,9 @@ def leave(plan: LeavePlan, credentials: Credentials, clock: Clock) -> LeaveRepor
 
 
 def remove(member: str, name: str, endpoints: tuple[str, ...], credentials: Credentials, clock: Clock) -> None:
-    """Remove a member by its id. Does nothing if the member was already removed. Raises `MEMBERSHIP_STUCK`."""
+    """Remove a member by its id. Does nothing if the member was already removed. Raises `MembershipStuck`."""
     with Client(ConnectionOptions.of(endpoints, credentials), clock=clock) as client:
-        membership = Membership(client=client, clock=clock, where=endpoints[0], refusal=errors.MEMBERSHIP_STUCK)
+        membership = Membership(client=client, clock=clock, where=endpoints[0], refusal=errors.MembershipStuck)
         membership.remove(MemberId(int(member, 16)), name)
         membership.settle()
 

@@ -168,13 +168,13 @@ def _old_data(plan: HostPlan) -> OldData:
 
 
 def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
-    """Raise `ROLLBACK_REFUSED` if no member has old data. The `typed` name of one allows the return to an empty state."""
+    """Raise `RollbackRefused` if no member has old data. The `typed` name of one allows the return to an empty state."""
     found = {loss.old_data for loss in losses}
     is_named = any(loss.member == typed for loss in losses)
     if not losses or found & {OldData.PRESENT, OldData.NEW_INSTALLATION} or (OldData.EMPTY in found and is_named):
         return
     anyway = f". To lose all keys anyway, add {fragment('--cluster-name {}', losses[0].member)}"
-    raise errors.ROLLBACK_REFUSED.error(
+    raise errors.RollbackRefused(
         "nothing was changed, because there is no old data to return to",
         where=losses[0].id,
         why="the data directory had no keys before this recovery, so a rollback would leave etcd empty",
@@ -188,10 +188,10 @@ def greatest_loss(losses: Iterable[RollbackLoss]) -> RollbackLoss:
 
 
 def refuse_unnamed(losses: Sequence[RollbackLoss], typed: str) -> None:
-    """Raise `ROLLBACK_REFUSED` if the rollback needs the name of a member, and the user has `typed` none of them."""
+    """Raise `RollbackRefused` if the rollback needs the name of a member, and the user has `typed` none of them."""
     if any(loss.needs_name for loss in losses) and all(not typed or loss.member != typed for loss in losses):
         loss = greatest_loss(losses)
-        raise errors.ROLLBACK_REFUSED.error(
+        raise errors.RollbackRefused(
             f"nothing was changed, because the recovery of {loss.began[:10]} has been in use for more than a day",
             where=loss.id,
             why=f"a rollback would give up {loss}",
@@ -200,9 +200,9 @@ def refuse_unnamed(losses: Sequence[RollbackLoss], typed: str) -> None:
 
 
 def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clock, next_step: str = "") -> None:
-    """Raise `ROLLBACK_REFUSED` while another host serves a cluster that does not list this host's old member."""
+    """Raise `RollbackRefused` while another host serves a cluster that does not list this host's old member."""
     if isinstance(plan, StandByPlan) and plan.leaving:
-        raise errors.ROLLBACK_REFUSED.error(
+        raise errors.RollbackRefused(
             f"`{plan.cluster_name}` was removed from its cluster for good, so etcd cannot start here with the old data",
             where=plan.endpoints[0],
             next_step="let this host join the cluster as a new member: "
@@ -211,7 +211,7 @@ def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clo
     for url in dict.fromkeys([*_other_hosts(plan), *_joined_hosts(plan)]):
         listed = _members_at(url, credentials, clock)
         if listed is not None and not _belongs(plan, listed):
-            raise errors.ROLLBACK_REFUSED.error(
+            raise errors.RollbackRefused(
                 f"cannot roll back the member `{plan.cluster_name}` while the recovered cluster runs on another host",
                 where=url,
                 why="after a rollback, this host would not belong to that cluster, whose members have the ids "
@@ -226,7 +226,7 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
     `plan` is the earlier recovery of this host. It has ended (`has_ended`) and made the host a member, or it is unfinished.
     """
     now = "start this host again with its present data" if has_ended else "finish that recovery"
-    return errors.ROLLBACK_REFUSED.error(
+    return errors.RollbackRefused(
         f"`{plan.cluster_name}` has been through the recovery {plan.id}, so you must say whether you want to undo that recovery",
         where=str(plan.data_directory),
         why="undoing it brings back the data from before the recovery, and loses all later writes",

@@ -180,17 +180,17 @@ def later_than(seen: Iterable[Survivor], began: datetime) -> datetime:
 
 
 def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[Member]) -> None:
-    """Raise `USAGE` if `founder` is not among the members that the files or the backups of this host name."""
+    """Raise `Usage` if `founder` is not among the members that the files or the backups of this host name."""
     names = {name_of(member) for member in known_members(facts.etcd, members_on_disk(facts.etcd))}
     names.add(facts.cluster_name)
     if len(names) > 1 and founder not in (*names, *map(name_of, remembered)):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the cluster has no member `{founder}`", where="--for", why=f"its members are {', '.join(sorted(names))}"
         )
 
 
 def refuse_unable_to_join(founder: str, facts: HostFacts, host: Host, clock: Clock) -> None:
-    """Raise `START_PREVENTED` if the member of this host serves, and could not join `founder` afterwards.
+    """Raise `StartPrevented` if the member of this host serves, and could not join `founder` afterwards.
 
     A member that serves nobody may always vote: the cluster then comes back before this host is repaired.
     """

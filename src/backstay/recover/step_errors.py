@@ -72,7 +72,7 @@ def record_failure(
         error.next_step = error.next_step if has_driver else resume_advice(journal)
         raise error from problem
     except KeyboardInterrupt as problem:
-        raise errors.INTERRUPTED.error(
+        raise errors.Interrupted(
             f"the recovery was interrupted in the step `{step}`", next_step=resume_advice(journal)
         ) from problem
 

@@ -30,7 +30,7 @@ from backstay.runtime.clock import Clock
 
 
 def voter_of(host: Host, name: str, data_directory: Path | None = None) -> Voter:
-    """The member `name` as a voter. `data_directory` tells it from other etcds of this host. Raises `FORMAT_INVALID`."""
+    """The member `name` as a voter. `data_directory` tells it from other etcds of this host. Raises `FormatInvalid`."""
     voter = Voter(name)
     for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
         try:
@@ -54,7 +54,7 @@ NO_ANSWERS = Answers()
 
 
 def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers, clock: Clock) -> None:
-    """Raise `HOST_BOUND` unless this host, whose member is `name`, may start again or vote for another host.
+    """Raise `HostBound` unless this host, whose member is `name`, may start again or vote for another host.
 
     The lines of other hosts count only if this host has data: their member ids are compared with the ids in this data.
     """
@@ -92,13 +92,13 @@ def votes_of(survivors: Iterable[Survivor], known: PresentStore) -> tuple[Vote, 
 
 
 def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], now: int) -> None:
-    """Raise `HOST_BOUND` while another host may still found the cluster with the vote of this host."""
+    """Raise `HostBound` while another host may still found the cluster with the vote of this host."""
     founder = bound_to(voter, votes, gone, now)
     if not founder:
         return
     answer = suggest(OWN, "sudo backstay recover --stand-by --for {}", voter.name)
     typed = fragment("--stand-by --for {}", founder)
-    raise errors.HOST_BOUND.error(
+    raise errors.HostBound(
         f"this host has to wait for {founder}: you decided that {founder} creates the new cluster, and that cluster may already "
         "exist",
         where=voter.name,
@@ -111,11 +111,11 @@ def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], n
 
 
 def seconds_of(identifier: str) -> int:
-    """The time in the id of a plan, in seconds. Raises `USAGE` for text that is not an id."""
+    """The time in the id of a plan, in seconds. Raises `Usage` for text that is not an id."""
     try:
         return int(datetime.strptime(identifier, ID_FORMAT).replace(tzinfo=UTC).timestamp())
     except ValueError as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the line from another host contains `at={identifier}`, which is not a valid time",
             where="--seen",
             why=str(problem),

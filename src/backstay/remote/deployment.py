@@ -125,13 +125,13 @@ def plan_hosts(
     *,
     is_recovered: bool = False,
 ) -> dict[str, HostPlan]:
-    """Check all hosts that answer. Changes nothing. Raises `HOSTS_DIFFER`, `SIGNING_KEY_INVALID`, and the errors of the hosts."""
+    """Check all hosts that answer. Changes nothing. Raises `HostsDiffer`, `SigningKeyInvalid`, and the errors of the hosts."""
     if (problem := hosts.clock_problem()) is not None:
         raise problem
     setup = _with_variables(setup, environment, ())
     plans = hosts.run(lambda host: host.call(plan_host, setup))
     if len({plan.cluster_id for plan in plans.values()}) > 1:
-        raise errors.HOSTS_DIFFER.error(
+        raise errors.HostsDiffer(
             "these hosts would back up different etcd clusters under one name",
             why=", ".join(f"{name} has the cluster {plan.cluster_id:x}" for name, plan in plans.items()),
             next_step="name only the hosts of one cluster; a replaced host must first join it",
@@ -188,7 +188,7 @@ def _kit_for(repository: str, roots: Sequence[str], kits: Sequence[SigningKey]) 
     for kit in kits:
         if kit.public in roots:
             return kit
-    raise errors.SIGNING_KEY_INVALID.error(
+    raise errors.SigningKeyInvalid(
         f"a new host needs the recovery kit of the repository {repository}",
         next_step="name the kit with --root-key FILE; it stays on this machine",
     )
@@ -263,11 +263,11 @@ def create_key(session: Session, setup: Setup, name: str) -> SigningRequest:
 
 
 def store_trust(session: Session, setup: Setup, name: str, number: int, document: bytes, holds_newest: bool) -> None:
-    """Store the trust document that admits this host to the repository `name`. Raises `COMMIT_LOST`."""
+    """Store the trust document that admits this host to the repository `name`. Raises `CommitLost`."""
     local = _Installation(session, setup)
     with local.open(name) as (repository, state):
         if not put_once(repository.store, object_names.trust(number), document):
-            raise errors.COMMIT_LOST.error(
+            raise errors.CommitLost(
                 f"somebody else has changed the hosts of {name} at the same time", next_step="run the command again"
             )
         state.settle(open_repository(repository.store, ()))
@@ -349,7 +349,7 @@ class _Installation:
             with opened_repository(location, self.access, self._session, read_only=read_only) as repository:
                 yield repository, state_of(self.access, repository)
         except (errors.RepositoryMissing, errors.StorageAbsent) as problem:
-            raise problem.kind.error(
+            raise problem.restated(
                 f"this host does not find the repository {name}",
                 where=problem.where,
                 next_step="all hosts need the same repositories: mount the share at the same path, or use a bucket",
@@ -372,7 +372,7 @@ class _Installation:
             text = with_values(text, own)
         missing = missing_files(_parse(text, cluster.name)[1])
         if missing and not installed:
-            raise errors.HOSTS_DIFFER.error(
+            raise errors.HostsDiffer(
                 f"backstay.toml names {missing[0]}, which this host does not have",
                 why="backstay has found no other certificate for this etcd there",
                 next_step=f"give this host its own {SYSTEM_CONFIGURATION}, with its endpoint and certificates, and run the "
@@ -384,5 +384,5 @@ class _Installation:
 def _systemd(root: Path) -> systemd.Systemd:
     manager = systemd.running_systemd() if root == Path("/") else None
     if manager is None:
-        raise errors.HOST_REFUSED.error("systemd does not run on this host", next_step="leave this host out of --hosts")
+        raise errors.HostRefused("systemd does not run on this host", next_step="leave this host out of --hosts")
     return manager

@@ -62,17 +62,17 @@ class Hosts:
         skew = timedelta(seconds=round(ordered[-1].clock_offset - ordered[0].clock_offset) if ordered else 0)
         if skew <= MAX_CLOCK_SKEW:
             return None
-        return errors.HOSTS_DIFFER.error(
+        return errors.HostsDiffer(
             f"the clock of {ordered[-1].name} is {span_text(skew)} ahead of the clock of {ordered[0].name}",
             next_step="correct the wrong clock, then run the same command again",
         )
 
 
 def parse_names(text: str) -> tuple[str, ...]:
-    """The names in the value of --hosts. Raises `USAGE`."""
+    """The names in the value of --hosts. Raises `Usage`."""
     names = tuple(name.strip() for name in text.split(","))
     if not all(names) or len(set(names)) < len(names):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--hosts has an empty name" if not all(names) else "--hosts names a host twice",
             next_step="write each host once, as ssh takes it: --hosts cp1,cp2,admin@cp3",
         )
@@ -83,7 +83,7 @@ def parse_names(text: str) -> tuple[str, ...]:
 def connect(names: Sequence[str], caller: Caller) -> Iterator[Hosts]:
     """Start a session on each host, one after the other, because ssh and sudo may ask questions.
 
-    Raises `HOSTS_DIFFER`, `HOST_REFUSED`, and `HOST_UNREACHABLE` if no host answers.
+    Raises `HostsDiffer`, `HostRefused`, and `HostUnreachable` if no host answers.
     """
     connected: dict[str, RemoteHost] = {}
     unreachable: dict[str, BackstayError] = {}

@@ -25,7 +25,7 @@ _RELEASE_SECONDS = 3.0
 
 
 def lock_host(session: Session, administrator: str) -> None:
-    """Runs on the host: take both locks. Raises `RECOVERY_UNFINISHED` if another command is connected."""
+    """Runs on the host: take both locks. Raises `RecoveryUnfinished` if another command is connected."""
     directory = session.host.path(DIRECTORY)
     with translated(directory):
         make_directories(session.disk, directory, 0o700)

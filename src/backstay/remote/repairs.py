@@ -45,7 +45,7 @@ class HostRepair:
 
 
 def lock_hosts(hosts: Hosts, administrator: str) -> None:
-    """Keep recoveries and other repairs away until the connections end. Raises `RECOVERY_UNFINISHED`."""
+    """Keep recoveries and other repairs away until the connections end. Raises `RecoveryUnfinished`."""
     for name in sorted(hosts.connected):
         hosts[name].call(lock_host, administrator)
 

@@ -73,12 +73,12 @@ class Session:
         return _SentProgress(self)
 
     def request(self, text: str) -> None:
-        """Let the caller do something, and wait for that. Raises `INTERRUPTED` if the caller fails or is gone."""
+        """Let the caller do something, and wait for that. Raises `Interrupted` if the caller fails or is gone."""
         self.send(request=text)
         if (line := self.lines.get()) is None:
             self.lines.put(None)
         if line is None or not json.loads(line).get("done"):
-            raise errors.INTERRUPTED.error(f"the administrator's machine has not carried out the request `{text}`")
+            raise errors.Interrupted(f"the administrator's machine has not carried out the request `{text}`")
 
     def send(self, **message: object) -> None:
         """Write one line. A lost connection must not interrupt the work."""

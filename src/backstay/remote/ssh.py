@@ -43,8 +43,8 @@ _SSH_OPTIONS = (
     "-oRemoteCommand=none",
 )
 _OF_THE_CALLER = frozenset((
-    errors.USAGE, errors.HOST_REFUSED, errors.HOSTS_DIFFER, errors.NO_ETCD_FOUND, errors.KEY_UNAVAILABLE, errors.MEMBERS_RUNNING,
-    errors.ROLLBACK_REFUSED, errors.SOURCE_UNCLEAR,
+    errors.Usage, errors.HostRefused, errors.HostsDiffer, errors.NoEtcdFound, errors.KeyUnavailable, errors.MembersRunning,
+    errors.RollbackRefused, errors.SourceUnclear,
 ))  # fmt: skip
 """The remedy of these errors is to change the command that has called the host."""
 _LOGIN_SECONDS = 300.0
@@ -71,7 +71,7 @@ class Caller:
 class RemoteHost(Closing):
     """A session on one host. `clock_offset` is the seconds by which its clock is ahead of this machine's.
 
-    Raises `HOST_UNREACHABLE` and `HOSTS_DIFFER`.
+    Raises `HostUnreachable` and `HostsDiffer`.
     """
 
     def __init__(self, name: str, command: Sequence[str], caller: Caller) -> None:
@@ -107,7 +107,7 @@ class RemoteHost(Closing):
     def call[*Arguments, Result](
         self, function: Callable[[Session, *Arguments], Result], *arguments: *Arguments
     ) -> Result:
-        """Run `function` on the host. Raises its error with the name of the host, and `HOST_UNREACHABLE`."""
+        """Run `function` on the host. Raises its error with the name of the host, and `HostUnreachable`."""
         if not self._host_key:  # it has this version's number, but would take secrets only in the clear
             raise self._other_version(f"an earlier build of backstay {backstay.__version__}")
         encrypted = self._cipher.encrypt(to_json(arguments), self._host_key)
@@ -152,7 +152,7 @@ class RemoteHost(Closing):
 
     def _carry_out(self, request: str) -> None:
         """Only the session in a pod makes requests."""
-        raise errors.HOST_REFUSED.error(f"{self.name} has made an unknown request")
+        raise errors.HostRefused(f"{self.name} has made an unknown request")
 
     def _log_in(self) -> dict[str, Any]:
         failures = 0
@@ -172,7 +172,7 @@ class RemoteHost(Closing):
     def _answer_sudo(self, failures: int) -> None:
         password = self._caller.password(self.name, failures)
         if password is None:
-            raise errors.HOST_REFUSED.error(
+            raise errors.HostRefused(
                 f"{self.name}: sudo asks for a password",
                 next_step="run the command in a terminal, or log in as a user who needs no password: --hosts USER@HOST",
             )
@@ -220,22 +220,22 @@ class RemoteHost(Closing):
             self._write("")
 
     def _error_of(self, fields: Mapping[str, str]) -> errors.BackstayError:
-        kind = errors.catalogue()[fields["code"]]
-        return kind.error(
+        kind = errors.error_class(fields["code"])
+        return kind(
             f"{self.name}: {fields['what']}",
             where=fields["where"],
             why=fields["why"],
             next_step=self._located(kind, fields["next_step"]),
         )
 
-    def _located(self, kind: errors.ErrorKind, step: str) -> str:
+    def _located(self, kind: type[errors.BackstayError], step: str) -> str:
         """The next step of an error of the host, with the place where it is taken."""
         return step if kind in _OF_THE_CALLER else f"on {self.name}, {step}"
 
     def _unreachable(self, what: str) -> errors.BackstayError:
         self._stderr_reader.join(_EXIT_SECONDS)
         check = on_host(self.name, suggest(OWN, "sudo backstay version"))
-        return errors.HOST_UNREACHABLE.error(
+        return errors.HostUnreachable(
             what,
             where=self.name,
             why=" ".join(self._stderr.decode(errors="replace").split()),
@@ -243,7 +243,7 @@ class RemoteHost(Closing):
         )
 
     def _other_version(self, found: str) -> errors.BackstayError:
-        return errors.HOSTS_DIFFER.error(
+        return errors.HostsDiffer(
             f"{self.name} has {found}, but this machine has backstay {backstay.__version__}",
             next_step="install the same release on all machines, or run the command on one of the hosts",
         )

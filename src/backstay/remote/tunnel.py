@@ -42,13 +42,13 @@ class Tunnel:
 
     @contextlib.contextmanager
     def listen(self, host: str, at: Endpoint) -> Iterator[str]:
-        """Yield a URL that leads to the etcd of `host`. If `at` has the port 0, any free one is used. Raises `HOST_REFUSED`."""
+        """Yield a URL that leads to the etcd of `host`. If `at` has the port 0, any free one is used. Raises `HostRefused`."""
         try:
             server = socket.create_server(
                 (at.host, at.port), family=socket.AF_INET6 if ":" in at.host else socket.AF_INET
             )
         except OSError as problem:
-            raise errors.HOST_REFUSED.error(
+            raise errors.HostRefused(
                 f"cannot listen at {at.address}, from where this join reaches {host}",
                 why=str(problem.strerror),
                 next_step="run the same command again when that port is free",

@@ -17,9 +17,9 @@ LARGEST_CONTENT = 64 << 20
 
 
 def pack(content: bytes, level: int = LEVEL) -> bytes:
-    """One zstd frame with its size in the header. Raises `RECORD_TOO_LARGE` if `unpack` would refuse it."""
+    """One zstd frame with its size in the header. Raises `RecordTooLarge` if `unpack` would refuse it."""
     if len(content) > LARGEST_CONTENT:
-        raise errors.RECORD_TOO_LARGE.error(
+        raise errors.RecordTooLarge(
             "a value in etcd is too large for a backup",
             why=f"the key and its value take {size_text(len(content))}; the limit is {size_text(LARGEST_CONTENT)}",
         )
@@ -42,7 +42,7 @@ PackedError = zstd.ZstdError
 
 
 def unpack(packed: bytes, where: str, *, largest: int = LARGEST_CONTENT) -> bytes:
-    """The content of one zstd frame. Raises `OBJECT_DAMAGED` for anything else, and for more than `largest` bytes."""
+    """The content of one zstd frame. Raises `ObjectDamaged` for anything else, and for more than `largest` bytes."""
     decompressor = zstd.ZstdDecompressor()
     try:
         content = decompressor.decompress(packed, largest + 1)

@@ -44,7 +44,7 @@ def encode_description(description: Description, root: SigningKey) -> bytes:
 
 
 def decode_description(data: bytes) -> Description:
-    """The description in `data`. Raises `OBJECT_DAMAGED`, `SIGNATURE_WRONG`, `REPOSITORY_NEWER`.
+    """The description in `data`. Raises `ObjectDamaged`, `SignatureWrong`, `RepositoryNewer`.
 
     The document itself names the key that signed it. To check that it is the right repository, compare `root` with a known key.
     """
@@ -60,7 +60,7 @@ def decode_description(data: bytes) -> Description:
     )
     fields.finish()
     if document.key not in description.root:
-        raise errors.SIGNATURE_WRONG.error(
+        raise errors.SignatureWrong(
             f"`{where}`, which describes the repository, is not signed by the root key (the key in the recovery kit)",
             where=where,
         )

@@ -141,7 +141,7 @@ class Fields:
         return value
 
     def finish(self) -> None:
-        """In format 1, raise `REPOSITORY_NEWER` if a field was not taken."""
+        """In format 1, raise `RepositoryNewer` if a field was not taken."""
         if self._values and self.format == FORMAT_1:
             raise _newer(self.where, f"the file has the unknown field `{min(self._values)[:60]}`")
 
@@ -164,7 +164,7 @@ def open_document(values: Mapping[str, Any], kind: str, where: str, repository: 
     if unknown := [repr(feature[:60]) for feature in features if feature not in FEATURES]:
         raise _newer(where, f"the file needs the {plural(len(unknown), 'feature')} {', '.join(unknown[:10])}")
     if repository and fields.text("repository") != repository:
-        raise errors.SIGNATURE_WRONG.error(f"`{where}` was copied from another repository", where=where)
+        raise errors.SignatureWrong(f"`{where}` was copied from another repository", where=where)
     return fields
 
 
@@ -174,7 +174,7 @@ def head_of(kind: str, repository: str) -> dict[str, Any]:
 
 
 def _newer(where: str, why: str) -> errors.BackstayError:
-    return errors.REPOSITORY_NEWER.error(f"this release of backstay cannot read `{where}`", where=where, why=why)
+    return errors.RepositoryNewer(f"this release of backstay cannot read `{where}`", where=where, why=why)
 
 
 def time_text(time: datetime) -> str:

@@ -154,12 +154,12 @@ class Repository:
         self._identities += tuple(identities)
 
     def key_of(self, epoch: EpochId, where: str) -> EpochKey | None:
-        """The key of an epoch; None in a plaintext repository. Raises `KEY_UNAVAILABLE`, which names the sealed object `where`."""
+        """The key of an epoch; None in a plaintext repository. Raises `KeyUnavailable`, which names the sealed object `where`."""
         if not self.is_sealed:
             return None
         if epoch not in self._keys:
             if epoch == PLAIN_EPOCH:
-                raise errors.OBJECT_DAMAGED.error(
+                raise errors.ObjectDamaged(
                     f"`{where}` is not encrypted",
                     where=where,
                     why="this repository must contain only encrypted backups",
@@ -167,7 +167,7 @@ class Repository:
             slots = self._slots(epoch) if self._identities else []
             key = open_epoch(epoch, slots, self._identities, self.id)
             if key is None:
-                raise errors.KEY_UNAVAILABLE.error(
+                raise errors.KeyUnavailable(
                     f"backstay cannot decrypt `{where}`",
                     where=where,
                     why=f"none of the given identities (private keys) can decrypt the key {epoch} of this file"
@@ -189,14 +189,14 @@ class Repository:
         )
 
     def wrap(self, key: EpochKey, recipient: TrustedRecipient) -> bytes:
-        """Encrypt an epoch key for a recipient. Raises `KEY_SERVICE_FAILED`, `KEY_SERVICE_DENIED`, `REPOSITORY_NEWER`."""
+        """Encrypt an epoch key for a recipient. Raises `KeyServiceFailed`, `KeyServiceDenied`, `RepositoryNewer`."""
         return wrap_epoch(key, self.services.recipient(recipient.type, recipient.public), self.id)
 
     def require_trust(self, number: int, where: str) -> None:
-        """Raise `REPOSITORY_ROLLED_BACK` if the trust document `number`, which was valid when `where` was written, is missing."""
+        """Raise `RepositoryRolledBack` if the trust document `number`, which was valid when `where` was written, is missing."""
         self.look_for_trust(number)
         if number > self.trust.number:
-            raise errors.REPOSITORY_ROLLED_BACK.error(
+            raise errors.RepositoryRolledBack(
                 f"`{object_names.trust(number)}` is missing",
                 where=self.store.location,
                 why=f"`{where}` refers to this file; without the file, backstay would trust revoked keys again",
@@ -218,7 +218,7 @@ class Repository:
         self.read_trust()
 
     def read_trust(self) -> None:
-        """Read the trust documents again. Raises `REPOSITORY_ROLLED_BACK` unless they continue those that were read before."""
+        """Read the trust documents again. Raises `RepositoryRolledBack` unless they continue those that were read before."""
         documents = dict(self.root_documents)
         history = _read_trust(self.store, self.description, documents)
         if self.trust.sha256 and all(trust.sha256 != self.trust.sha256 for trust in history):
@@ -228,11 +228,11 @@ class Repository:
         self.trust = history[-1]
 
     def fetch(self, name: str) -> bytes:
-        """The content of a small object. Raises `OBJECT_MISSING`, or `OBJECT_DAMAGED` if the object is larger than any document."""
+        """The content of a small object. Raises `ObjectMissing`, or `ObjectDamaged` if the object is larger than any document."""
         try:
             return read_all(self.store, name, limit_bytes=LARGEST_DOCUMENT)
         except errors.BlobTooLarge as problem:
-            raise errors.OBJECT_DAMAGED.error(
+            raise errors.ObjectDamaged(
                 f"`{name}` is larger than any valid file of this kind", where=self.store.location, why=problem.what
             ) from problem
         except errors.BlobNotFound as problem:
@@ -276,7 +276,7 @@ def create(
 ) -> Repository:
     """Create a repository at an empty location. `keep` is called first; if it raises, nothing is written.
 
-    Raises `REPOSITORY_EXISTS`, and `RECIPIENTS_TOO_FEW` unless there are two recipients, one of them offline. `backstay.json`
+    Raises `RepositoryExists`, and `RecipientsTooFew` unless there are two recipients, one of them offline. `backstay.json`
     is written last, so a repository with this file is complete.
     """
     if founding.encryption is Encryption.SEALED:
@@ -293,18 +293,18 @@ def create(
         store.put(object_names.trust(1), encode_trust(trust, description.repository, "", founding.root))
         store.put(object_names.DESCRIPTION, described)
     except errors.BlobExists as problem:
-        raise errors.REPOSITORY_EXISTS.error(
+        raise errors.RepositoryExists(
             "another program is creating a repository here", where=store.location
         ) from problem
     return open_repository(store, (), roots=(founding.root.public,))
 
 
 def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
-    """Raise `RECIPIENTS_TOO_FEW` unless there are two recipients, one of them offline."""
+    """Raise `RecipientsTooFew` unless there are two recipients, one of them offline."""
     count = len({recipient.public for recipient in recipients})
     offline = sum(recipient.offline and not recipient.is_service for recipient in recipients)
     if count < FEWEST_RECIPIENTS or not offline:
-        raise errors.RECIPIENTS_TOO_FEW.error(
+        raise errors.RecipientsTooFew(
             f"a repository needs at least {FEWEST_RECIPIENTS} recipients, and one of them must be marked as offline "
             f"(its key is kept on paper or in a safe). This one would have {count}, with {offline} marked as offline"
         )
@@ -319,25 +319,23 @@ def open_repository(
 ) -> Repository:
     """Open the repository in `store`. Its root key must be one of `roots`, if given. `services` are for recipients in key services.
 
-    Raises `REPOSITORY_MISSING`, `REPOSITORY_NEWER`, `REPOSITORY_ROLLED_BACK` for another root, `SIGNATURE_WRONG`,
-    `CHAIN_BROKEN`, `OBJECT_DAMAGED`, and the store's own errors.
+    Raises `RepositoryMissing`, `RepositoryNewer`, `RepositoryRolledBack` for another root, `SignatureWrong`,
+    `ChainBroken`, `ObjectDamaged`, and the store's own errors.
     """
     try:
         data = read_all(store, object_names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT)
     except errors.BlobNotFound as problem:
         if any(object_names.parse_manifest_name(blob.name) for blob in store.list(object_names.MANIFESTS)):
-            raise errors.OBJECT_MISSING.error(
+            raise errors.ObjectMissing(
                 f"this location has backups, but `{object_names.DESCRIPTION}` was deleted",
                 where=store.location,
                 why="it is the oldest file of a repository, so a lifecycle rule or a cleanup job deletes it first",
                 next_step=advice(_RESTORE_OR_REPAIR),
             ) from problem
-        raise errors.REPOSITORY_MISSING.error(
-            "there is no repository at this location", where=store.location
-        ) from problem
+        raise errors.RepositoryMissing("there is no repository at this location", where=store.location) from problem
     description = decode_description(data)
     if roots and not set(description.root) & set(roots):
-        raise errors.REPOSITORY_ROLLED_BACK.error(
+        raise errors.RepositoryRolledBack(
             "somebody replaced the repository at this location with another repository",
             where=store.location,
             why="each repository has its own root key, and the root key found there differs from the one that this host has stored",
@@ -352,7 +350,7 @@ def open_repository(
 
 def trust_rolled_back(number: int, location: str) -> errors.BackstayError:
     """The error for the trust document `number`, which this host has read before."""
-    return errors.REPOSITORY_ROLLED_BACK.error(
+    return errors.RepositoryRolledBack(
         f"version {number} of the repository's list of trusted hosts was deleted or replaced since this host last read it",
         where=location,
     )
@@ -362,7 +360,7 @@ def _read_trust(store: BlobStore, description: Description, documents: dict[str,
     """The trust documents, oldest first. The bytes of each valid one are added to `documents`."""
     numbers = sorted(filter(None, (object_names.trust_number(blob.name) for blob in store.list(object_names.TRUST))))
     if not numbers or numbers != list(range(1, len(numbers) + 1)):
-        raise errors.CHAIN_BROKEN.error(
+        raise errors.ChainBroken(
             f"the list of trusted hosts is incomplete: a file under `{object_names.TRUST}` is missing",
             where=store.location,
             why="the files there must be numbered 1, 2, 3 and so on; numbers found: "
@@ -386,10 +384,10 @@ def _read_trust(store: BlobStore, description: Description, documents: dict[str,
 
 
 def refuse_occupied(store: BlobStore) -> None:
-    """Raise `REPOSITORY_EXISTS` if `store` has files of a repository."""
+    """Raise `RepositoryExists` if `store` has files of a repository."""
     for prefix in (object_names.DESCRIPTION, *object_names.PREFIXES):
         if store.list(prefix):
-            raise errors.REPOSITORY_EXISTS.error(
+            raise errors.RepositoryExists(
                 "the location is not empty",
                 where=store.location,
                 why=f"there are files whose names begin with `{prefix}`",

@@ -52,7 +52,7 @@ def encode_fields(value: object) -> dict[str, Any]:
 
 
 def decode_fields[T](kind: type[T], fields: Fields) -> T:
-    """The reverse of `encode_fields`. It finishes `fields`. Raises `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
+    """The reverse of `encode_fields`. It finishes `fields`. Raises `ObjectDamaged`, `RepositoryNewer`."""
     values = {
         name: codec.read(fields, name)
         for name, default, codec in _attributes(typing.cast(type, kind))

@@ -29,7 +29,7 @@ from backstay.telemetry import SilentReporter
 
 
 def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tuple[ClusterStatus, Event]:
-    """The only event with a warning, or the one whose backup was made `at` that time. Raises `USAGE`.
+    """The only event with a warning, or the one whose backup was made `at` that time. Raises `Usage`.
 
     A person who accepts one loss may not have seen another, so nothing is guessed.
     """
@@ -45,7 +45,7 @@ def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tupl
         for status, event in events
     ]
     by_id = advice("to end a single hold, give REPO and the id that `backstay hold list REPO` shows")
-    raise errors.USAGE.error(
+    raise errors.Usage(
         "several losses wait for your decision" if meant else "no such loss waits for your decision",
         why="\n".join(choices),
         next_step=advice("add the options of one of these; {}", by_id) if choices else by_id,
@@ -87,7 +87,7 @@ def give_up(
     note: Acceptance | None = None,
     keys: Sequence[SigningKey] = (),
 ) -> None:
-    """Let the backup before a loss expire in one place. Raises the errors of the storage, and `SIGNING_KEY_INVALID`.
+    """Let the backup before a loss expire in one place. Raises the errors of the storage, and `SigningKeyInvalid`.
 
     A repository passes the `note` on to other hosts. `keys` may sign if the state directory has no key.
     """

@@ -79,10 +79,10 @@ def referenced_values(settings: Iterable[str]) -> dict[str, str]:
 
 
 def require_resolved(settings: Sequence[str]) -> None:
-    """Raise `CONFIGURATION_INVALID` if a reference cannot be resolved, unless this user merely lacks the permission."""
+    """Raise `ConfigurationInvalid` if a reference cannot be resolved, unless this user merely lacks the permission."""
     for problem in resolve_receivers(settings).unresolved:
         if not problem.is_denied:
-            raise errors.CONFIGURATION_INVALID.error(
+            raise errors.ConfigurationInvalid(
                 "`alert` refers to a file that cannot be used, so alerts would not be delivered",
                 where=str(problem.file),
                 why=problem.why,

@@ -118,7 +118,7 @@ class AllCopies:
         return match_copies([[copy for copy in copies if self._cluster in ("", copy.cluster)] for copies in places])
 
     def choose(self, wanted: str) -> Backup:
-        """The kept backup that `wanted` means as the value of --at. Raises `POINT_NOT_FOUND`, `USAGE`, `KEY_UNAVAILABLE`."""
+        """The kept backup that `wanted` means as the value of --at. Raises `PointNotFound`, `Usage`, `KeyUnavailable`."""
         found = in_state((backup for backup in self.backups if backup.has_id(wanted)), State.KEPT)
         if found:
             return found[0]
@@ -133,7 +133,7 @@ class AllCopies:
         if refusals:
             raise refusals[0]
         if found:
-            raise errors.USAGE.error(f"`{wanted}` fits backups of several clusters", next_step="add --cluster NAME")
+            raise errors.Usage(f"`{wanted}` fits backups of several clusters", next_step="add --cluster NAME")
         raise self.not_found(wanted)
 
     def _ask(self, wanted: str, place: Place) -> str | errors.BackstayError | None:
@@ -166,8 +166,8 @@ class AllCopies:
 
     def not_found(self, wanted: str) -> errors.BackstayError:
         """The error for a word that names no backup. As with --at, an unknown tag counts as a mistyped line."""
-        kind = errors.USAGE if is_tag(wanted) else errors.POINT_NOT_FOUND
-        return kind.error(
+        kind = errors.Usage if is_tag(wanted) else errors.PointNotFound
+        return kind(
             f"no backup has the id, the tag or the time `{wanted}`",
             where=", ".join(self.names),
             why="; ".join(f"{name} could not be read: {problem.what}" for name, problem in self.failures.items()),
@@ -198,9 +198,9 @@ class AllCopies:
         return self._unless_all_failed(results, chosen)
 
     def run_in_repositories[Result](self, work: Callable[[RepositoryPlace], Result]) -> dict[str, Result]:
-        """The result of `work` in each repository that has answered so far. Raises `USAGE` if there are only plain files."""
+        """The result of `work` in each repository that has answered so far. Raises `Usage` if there are only plain files."""
         if not self.repository_names:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"`{self.names[0]}` keeps backups as plain files, and this command needs a repository",
                 next_step="to change who can read new plain files, edit `recipients` in backstay.toml",
             )
@@ -323,5 +323,5 @@ def _configured_accesses(access: Access, cluster: str) -> dict[str, Access]:
     if repositories := configured_repositories(access.config, access.environment):
         entries.insert(0, repository_of("", repositories, access, cluster, or_first=True).entry)
     if not entries:
-        raise errors.USAGE.error("backstay.toml has no repository", where=str(file))
+        raise errors.Usage("backstay.toml has no repository", where=str(file))
     return {entry.name: replace(access.of(configuration), named=Named(entry, configuration, file)) for entry in entries}

@@ -63,7 +63,7 @@ def local_snapshot(text: str, access: Access, progress: Progress, scratch: Path 
 def download_snapshot(text: str, access: Access, directory: Path, progress: Progress) -> Path | None:
     """Download the snapshot at `text` to a path below `directory`, where it stays. None if `text` is no snapshot in a bucket.
 
-    Raises `SOURCE_NOT_FOUND`, `SOURCE_UNKNOWN`, `SOURCE_CHANGED`, `TARGET_FULL`, and the errors of storages.
+    Raises `SourceNotFound`, `SourceUnknown`, `SourceChanged`, `TargetFull`, and the errors of storages.
     """
     if not is_bucket_snapshot(text, access):
         return None
@@ -73,7 +73,7 @@ def download_snapshot(text: str, access: Access, directory: Path, progress: Prog
 
 @contextmanager
 def files_at(text: str, access: Access) -> Iterator[Sequence[BucketFile]]:
-    """The file at the address `text`, or all files below it, sorted by name. Raises `SOURCE_NOT_FOUND` if there are none."""
+    """The file at the address `text`, or all files below it, sorted by name. Raises `SourceNotFound` if there are none."""
     folder, name = _split(text)
     with opened_store(folder, access, read_only=True) as store:
         own = _stat(store, name)
@@ -82,14 +82,12 @@ def files_at(text: str, access: Access) -> Iterator[Sequence[BucketFile]]:
         )
         if not blobs:
             address = _address(folder, name)
-            raise errors.SOURCE_NOT_FOUND.error(
-                f"`{address}` does not exist", where=address, next_step="check the address"
-            )
+            raise errors.SourceNotFound(f"`{address}` does not exist", where=address, next_step="check the address")
         yield [_file(store, folder, blob, text) for blob in blobs]
 
 
 def explain_address(problem: errors.BackstayError, text: str, access: Access) -> None:
-    """Correct the next step of `REPOSITORY_MISSING` for a source: its reader wants a snapshot, not a new repository."""
+    """Correct the next step of `RepositoryMissing` for a source: its reader wants a snapshot, not a new repository."""
     if not is_address(text):
         return
     problem.next_step = "check the address"
@@ -111,7 +109,7 @@ def _one_file(text: str, access: Access) -> Iterator[BucketFile]:
     else:
         what = f"`{address}` is a folder, not a snapshot"
         step = _choose(files) or "check the address"
-    raise errors.SOURCE_UNKNOWN.error(what, where=address, next_step=step)
+    raise errors.SourceUnknown(what, where=address, next_step=step)
 
 
 def _split(text: str) -> tuple[Location, str]:

@@ -52,7 +52,7 @@ class ChosenState:
 
     @property
     def saved(self) -> SavedState:
-        """The name, revision and time of the state. Raises `KEY_UNAVAILABLE` if its backup cannot be decrypted."""
+        """The name, revision and time of the state. Raises `KeyUnavailable` if its backup cannot be decrypted."""
         return SavedState.of(self.state, facts_of(self.repository, self.state.point).revision, self.omissions)
 
 
@@ -70,7 +70,7 @@ def choose_state(
     """Return the state that `at` selects, or the newest saved state if `at` is empty.
 
     `copies` is the result of `choose_copy` if the user has named no repository. If the latest backup cannot be decrypted, the
-    result is the newest readable state with `accepts_older`, and `KEY_UNAVAILABLE` is raised without it. With `accepts_damage`,
+    result is the newest readable state with `accepts_older`, and `KeyUnavailable` is raised without it. With `accepts_damage`,
     the full ID of a backup selects it even if other manifests are corrupt.
 
     Warns about history breaks and deletions before the state. Raises the errors of `choose`.
@@ -140,7 +140,7 @@ def _newest(
         return state, []
     until = f"{state.time or state.since or state.point.time:%Y-%m-%d %H:%M:%S}Z"
     opening = f"the chosen state is from {until}, and newer changes cannot be read"
-    if problem.kind is errors.KEY_UNAVAILABLE:
+    if isinstance(problem, errors.KeyUnavailable):
         reason = f"{opening}: {problem.why or problem.what}; to include them, add --identity with a private key"
         return state, [Omission(reason, code=problem.kind.code)]
     return state, [Omission(f"{opening}: {problem}; {advice(ARCHIVE_DAMAGED.remedy)}", code=ARCHIVE_DAMAGED.code)]

@@ -93,8 +93,8 @@ def reach(
 ) -> Reached:
     """The options for a connection to the etcd that the user means. A caller that has searched this host passes its `discovery`.
 
-    Raises `NO_ETCD_FOUND`, whose details are the searched places; `CREDENTIALS_UNREADABLE`, with the users who may read the files;
-    and `USAGE` for settings that contradict each other.
+    Raises `NoEtcdFound`, whose details are the searched places; `CredentialsUnreadable`, with the users who may read the files;
+    and `Usage` for settings that contradict each other.
     """
     reached = _choose(connection, root or machine.root(), listens, discovery)
     if connection.insecure_skip_tls_verify:
@@ -126,7 +126,7 @@ def _use_installation(connection: ConnectionSettings, installation: Installation
 
 
 def _found_in_dns(connection: ConnectionSettings, domain: str) -> ConnectionSettings:
-    """The connection with the endpoints that DNS has for `domain`. Raises `ENDPOINTS_NOT_IN_DNS`."""
+    """The connection with the endpoints that DNS has for `domain`. Raises `EndpointsNotInDns`."""
     needs_tls = connection.insecure_discovery is False
     endpoints = endpoints_in_dns(domain, connection.discovery_srv_name or "", needs_tls=needs_tls)
     origin = f"DNS, by {connection.origin('discovery_srv')}"
@@ -189,7 +189,7 @@ def _use_default_endpoint(
         return reached
     elsewhere = addresses_with_server(options.endpoints[0].port)
     if elsewhere:
-        raise errors.NO_ETCD_FOUND.error(
+        raise errors.NoEtcdFound(
             f"you specified no etcd, and nothing answers at etcd's default address {options.endpoints[0].address}",
             why=f"a server on this host listens at {', '.join(elsewhere)} instead",
             next_step=f"if that server is your etcd, add `{fragment('--endpoints {}', elsewhere[0])}`",
@@ -198,14 +198,14 @@ def _use_default_endpoint(
 
 
 def _use_running_process(connection: ConnectionSettings, discovery: Discovery, root: Path) -> Reached | None:
-    """Use the etcd that was started manually, as `doctor` and `recover` do. Raises `INSTALLATION_UNCLEAR` if there are several."""
+    """Use the etcd that was started manually, as `doctor` and `recover` do. Raises `InstallationUnclear` if there are several."""
     if discovery.server is not None or discovery.findings:
         return None
     running = [found.etcd for found in trusted_etcds(LocalHost(root))]
     if not running:
         return None
     if len(running) > 1:
-        raise errors.INSTALLATION_UNCLEAR.error(
+        raise errors.InstallationUnclear(
             f"you specified no etcd, and this host runs {len(running)} that were started manually",
             why="; ".join(f"process {etcd.process} listens at {etcd.endpoint}" for etcd in running),
             next_step=f"choose one, for example with `{fragment('--endpoints {}', running[0].endpoint)}`",
@@ -218,7 +218,7 @@ def _use_running_process(connection: ConnectionSettings, discovery: Discovery, r
 def _no_etcd(discovery: Discovery, usual_reason: str) -> errors.BackstayError:
     passed_over = "; ".join(str(finding) for finding in discovery.findings)
     why, step = _without_etcd(discovery)
-    return errors.NO_ETCD_FOUND.error(
+    return errors.NoEtcdFound(
         "you specified no etcd, and this host has none",
         why=passed_over or why or usual_reason,
         next_step="" if passed_over else step,

@@ -25,7 +25,7 @@ _ANSWER_SECONDS = 20.0
 
 
 def public_keys(identity_file: Path) -> list[str]:
-    """The public halves of the secret keys in a file. Raises `IDENTITY_INVALID`."""
+    """The public halves of the secret keys in a file. Raises `IdentityInvalid`."""
     return [identity.public for identity in read_identities(read_identity(identity_file), str(identity_file))]
 
 
@@ -60,7 +60,7 @@ def setup_keys(
 
     Such a host remembers the root key, so somebody who controls the storage cannot slip in a recipient. If no repository of
     `entries` qualifies, the keys are those that this host remembers of the repository `lost`, which is being created again.
-    Raises `SIGNING_KEY_INVALID` for a wrong `kit_file`, and if the kit is missing although it has replaced another one.
+    Raises `SigningKeyInvalid` for a wrong `kit_file`, and if the kit is missing although it has replaced another one.
     """
     written = dict(_written_by_host(entries, access, reporter))
     if not written and lost is not None:
@@ -73,7 +73,7 @@ def setup_keys(
     if kit_file is not None:
         kit = Kits([kit_file]).of(repository).keys
     if kit is None and any(one.trust.root for one in written.values()):
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "a further repository needs the recovery kit",
             why="the kit has replaced another one, and therefore opens only repositories that it has signed",
             next_step="add --root-key FILE; with `--root-key -`, you can paste the kit",

@@ -67,7 +67,7 @@ class _Found:
 
 
 def resolve(flags: Flags, environment: Mapping[str, str]) -> ConnectionSettings:
-    """Combine `flags` and `environment`. Raises `errors.USAGE` for an invalid value."""
+    """Combine `flags` and `environment`. Raises `errors.Usage` for an invalid value."""
     found = {name: value for name in _NAMES if (value := _find(name, flags, environment)) is not None}
     _refuse_empty(found)
     given = {name: value for name, value in found.items() if value.text}
@@ -138,7 +138,7 @@ def _refuse_empty(found: Mapping[str, _Found]) -> None:
     given = found.get("endpoints")
     if given is not None and given.rank == 0 and not given.text.strip(" ,"):
         step = "write the address of an etcd member, or leave the option out to use the etcd of this host"
-        raise errors.USAGE.error(f"{given.origin} is empty", where=given.origin, next_step=step)
+        raise errors.Usage(f"{given.origin} is empty", where=given.origin, next_step=step)
 
 
 def _without_effect(said: dict[str, _Found]) -> list[str]:
@@ -190,7 +190,7 @@ def _truth(found: _Found | None) -> bool | None:
         return True
     if found.text in FALSE_WORDS:
         return False
-    raise errors.USAGE.error(
+    raise errors.Usage(
         f"{found.text!r} is neither true nor false", where=found.origin, next_step="write `true` or `false`"
     )
 
@@ -201,16 +201,16 @@ def _seconds(found: _Found | None) -> float | None:
     try:
         return duration_seconds(found.text)
     except ValueError as error:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             str(error), where=found.origin, next_step="write a duration such as 5s, 1m30s or 500ms"
         ) from None
 
 
 def password_required(connection: ConnectionSettings) -> ConnectionSettings:
-    """Return `connection` if it has the password for its user. Raises `USAGE` if not."""
+    """Return `connection` if it has the password for its user. Raises `Usage` if not."""
     if not connection.needs_password:
         return connection
-    raise errors.USAGE.error(
+    raise errors.Usage(
         f"user {connection.user!r} was given without a password",
         where=connection.origin("user"),
         why="backstay cannot ask for the password here",

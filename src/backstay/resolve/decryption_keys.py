@@ -19,12 +19,12 @@ def decryption_of(
 ) -> Decryption | None:
     """The providers in the given EncryptionConfigurations; None if no file is given.
 
-    Raises `ENCRYPTION_CONFIG_INVALID` and `USAGE`.
+    Raises `EncryptionConfigInvalid` and `Usage`.
     """
     files = (configurations,) if isinstance(configurations, Path) else configurations or ()
     if not files:
         if kms_keys is not None or kms_socket:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "--kms-keys and --kms-socket work only together with --encryption-config",
                 next_step="add --encryption-config FILE, with the file that kube-apiserver has as --encryption-provider-config",
             )
@@ -42,22 +42,22 @@ def decryption_of(
 
 
 def read_text(path: Path) -> str:
-    """The text of a file, in any usual encoding. Raises `SOURCE_UNREADABLE`, `ENCRYPTION_CONFIG_INVALID`."""
+    """The text of a file, in any usual encoding. Raises `SourceUnreadable`, `EncryptionConfigInvalid`."""
     try:
         return decode_text(read_small(path))
     except OSError as problem:
         if problem.errno == errno.EFBIG:
-            raise errors.ENCRYPTION_CONFIG_INVALID.error(
+            raise errors.EncryptionConfigInvalid(
                 f"`{path}` is too large", where=str(path), why=problem.strerror or "", next_step=_CHECK_PATH
             ) from problem
         is_missing = isinstance(problem, FileNotFoundError)
-        raise errors.SOURCE_UNREADABLE.error(
+        raise errors.SourceUnreadable(
             f"cannot read `{path}`",
             where=str(path),
             why=problem.strerror or "",
             next_step=_CHECK_PATH if is_missing else "",
         ) from problem
     except UnicodeDecodeError as problem:
-        raise errors.ENCRYPTION_CONFIG_INVALID.error(
+        raise errors.EncryptionConfigInvalid(
             f"`{path}` is not a text file", where=f"{path}:{line_at(problem.object, problem.start)}", why=problem.reason
         ) from problem

@@ -28,7 +28,7 @@ _LINEAGE_DIGITS = 16
 def configured_repositories(config: str, environment: Mapping[str, str]) -> list[Named]:
     """The repositories of backstay.toml in their order, without places of plain files; empty if there is no such file.
 
-    Raises `CONFIGURATION_INVALID`, and `CONFIGURATION_NOT_FOUND` for a missing `config`.
+    Raises `ConfigurationInvalid`, and `ConfigurationNotFound` for a missing `config`.
     """
     if (file := configuration_file(config, environment, Path())) is None:
         return []
@@ -49,10 +49,10 @@ def default_repository(repositories: list[Named], cluster: str) -> Named | None:
 
 
 def require_default(repositories: list[Named], cluster: str) -> Named:
-    """The only one of `repositories`, or the `default_repository`. Raises `USAGE` if there is none."""
+    """The only one of `repositories`, or the `default_repository`. Raises `Usage` if there is none."""
     if found := repositories[0] if len(repositories) == 1 else default_repository(repositories, cluster):
         return found
-    raise errors.USAGE.error(
+    raise errors.Usage(
         "you must specify the repository, because the clusters do not all use the first one",
         where=str(repositories[0].file),
         next_step=f"add --cluster, or one of these names: {', '.join(named.entry.name for named in repositories)}",
@@ -60,7 +60,7 @@ def require_default(repositories: list[Named], cluster: str) -> Named:
 
 
 def name_as_source(named: Named) -> str:
-    """The name of a repository, for a SOURCE that was left out. Raises `USAGE` if a file or a directory would be opened instead."""
+    """The name of a repository, for a SOURCE that was left out. Raises `Usage` if a file or a directory would be opened instead."""
     name = named.entry.name
     path = Path(name)
     if (
@@ -68,7 +68,7 @@ def name_as_source(named: Named) -> str:
         and not file_status.exists(path / DESCRIPTION)
         and path.resolve() != Path(named.entry.location).resolve()
     ):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"you must specify the source, because `{name}` is a repository, and also exists in the current directory",
             where=str(path.absolute()),
             next_step="for the newest backup in the repository, write `latest` as the source; or run the command in another "
@@ -95,7 +95,7 @@ def names_id(at: str) -> bool:
 def repository_of(
     backup: str, repositories: list[Named], access: Access, cluster: str = "", *, or_first: bool = False
 ) -> Named:
-    """The one of `repositories` in which to look for `backup`, which is any value of --at. Raises `POINT_NOT_FOUND`, `USAGE`.
+    """The one of `repositories` in which to look for `backup`, which is any value of --at. Raises `PointNotFound`, `Usage`.
 
     With `or_first`, the first repository stands in where there is no default.
     """
@@ -125,12 +125,10 @@ def _holder_of(backup: str, repositories: list[Named], access: Access) -> Named 
         return next(iter(by_lineage.values()))
     if by_lineage:
         several = ", ".join(f"{lineage} in {named.entry.name}" for lineage, named in by_lineage.items())
-        raise errors.POINT_NOT_FOUND.error(
-            f"`{backup}` matches several backups", why=several, next_step="write the whole id"
-        )
+        raise errors.PointNotFound(f"`{backup}` matches several backups", why=several, next_step="write the whole id")
     if backup.isdecimal():
         return None
-    raise errors.POINT_NOT_FOUND.error(
+    raise errors.PointNotFound(
         f"no backup with the id `{backup}` was found",
         where=", ".join(named.entry.name for named in repositories),
         why="; ".join(unread),

@@ -28,7 +28,7 @@ _ANSWER_SECONDS = 20.0
 
 
 def deployment_of(path: Path, cluster: str, *, state: str, metrics: str, default_state: Path) -> Deployment:
-    """The deployment of `cluster` in the file `path`, or of its only cluster. Raises `USAGE`, and the errors of `load`."""
+    """The deployment of `cluster` in the file `path`, or of its only cluster. Raises `Usage`, and the errors of `load`."""
     configuration = load(path)
     chosen = named_cluster(configuration, cluster, path)
     return deployment_from(
@@ -45,7 +45,7 @@ def deployment_from(
     metrics: str = "",
     default_state: Path | None = None,
 ) -> Deployment:
-    """The deployment of a cluster of the `configuration` with this `text`. Raises `USAGE`."""
+    """The deployment of a cluster of the `configuration` with this `text`. Raises `Usage`."""
     promise = promise_of(chosen)
     state = state or str(configuration.state_dir or default_state or machine.system_state())
     configured_metrics = PurePosixPath(configuration.metrics_dir) if configuration.metrics_dir else None
@@ -96,10 +96,10 @@ def key_services_of(path: Path, cluster: str, environment: Mapping[str, str]) ->
 
 
 def host_path(text: str, option: str) -> PurePosixPath:
-    """A path of the host. Raises `USAGE` when it is relative."""
+    """A path of the host. Raises `Usage` when it is relative."""
     path = PurePosixPath(text)
     if not path.is_absolute() or ".." in path.parts:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{option} is not an absolute path, or contains `..`: {text!r}",
             next_step=f"specify {option} with a path that begins with `/` and does not contain `..`",
         )

@@ -11,7 +11,7 @@ from backstay.resolve.clusters import host_root
 
 
 def etcd_for_drills(named: Path | None, environment: Mapping[str, str]) -> EtcdProgram | None:
-    """The program of --etcd, else the etcd of this host; None if it has none. Raises `ETCD_PROGRAM_MISSING` for a bad --etcd."""
+    """The program of --etcd, else the etcd of this host; None if it has none. Raises `EtcdProgramMissing` for a bad --etcd."""
     return find_etcd_on(LocalHost(host_root(environment)), named, environment.get("PATH", ""))
 
 

@@ -46,9 +46,9 @@ def _folder_and_time(source: str) -> tuple[str, str] | None:
 
 
 def chosen_point(point: str, at: str) -> str:
-    """The backup that `SOURCE@BACKUP` or --at names; empty if neither names one. Raises `USAGE` if both do."""
+    """The backup that `SOURCE@BACKUP` or --at names; empty if neither names one. Raises `Usage` if both do."""
     if point and at:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"you named two backups: `{point}` after the @, and `{at}` with --at",
             where="--at",
             next_step="remove one of the two",

@@ -42,7 +42,7 @@ class FormatUpgrade:
 
 
 def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
-    """The plan for `repository`. Raises `USAGE` for a copy, and the damage of the catalogue.
+    """The plan for `repository`. Raises `Usage` for a copy, and the damage of the catalogue.
 
     That damage may be a lost trust document. The new one would take its number, and hide that a revocation is gone.
     """
@@ -51,7 +51,7 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
     hosts = tuple(WritingHost(writer, last_backups.get(writer.key)) for writer in writers)
     plan = FormatUpgrade(location=repository.store.location, before=repository.format, after=NEWEST_FORMAT, hosts=hosts)
     if plan.is_needed and is_only_copy(state_of(access, repository), access):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "this repository is a copy, and gets its format from its original",
             where=repository.store.location,
             why="after a switch of its own, it could differ from the original, and take no more copies",

@@ -47,12 +47,12 @@ def explain_location(problem: errors.BackstayError, location: str, *, may_be_new
     An empty mount point looks like a new directory, and a repository that is created there would fill the system disk. So a new
     one is suggested only if the location `may_be_new`: the command writes, and backstay.toml does not name the location.
     """
-    if problem.kind not in (errors.REPOSITORY_MISSING, errors.STORAGE_ABSENT):
+    if not isinstance(problem, errors.RepositoryMissing | errors.StorageAbsent):
         return
     where = parse_location(location)
     if not may_be_new and where.scheme == "file" and _is_vacant(Path(where.path)):
         problem.next_step = f"mount the disk or share that has `{where.path}`, or correct the location"
-    elif not may_be_new and problem.kind is errors.REPOSITORY_MISSING:
+    elif not may_be_new and isinstance(problem, errors.RepositoryMissing):
         problem.next_step = "check the location" + (
             "; if it is on a disk or share, mount that" if where.scheme == "file" else ""
         )
@@ -61,13 +61,13 @@ def explain_location(problem: errors.BackstayError, location: str, *, may_be_new
     elif meant := _nearby_repository(location):
         problem.next_step = f"name `{meant}` if you mean that repository; otherwise {problem.next_step}"
     elif (
-        problem.kind is errors.REPOSITORY_MISSING
+        isinstance(problem, errors.RepositoryMissing)
         and where.scheme == "file"
         and not may_be_new
         and _has_toml(where.path)
     ):
         problem.next_step = f"for a directory of configurations, write `{fragment('--config {}', where.path)}`"
-    elif problem.kind is errors.REPOSITORY_MISSING and where.scheme == "file" and is_folder(where.path):
+    elif isinstance(problem, errors.RepositoryMissing) and where.scheme == "file" and is_folder(where.path):
         problem.why = "the directory has snapshot files, but no repository"
         problem.next_step = (
             f"`{suggest(OWN, 'backstay list {}', where.path)}` shows and verifies them, and "
@@ -77,7 +77,7 @@ def explain_location(problem: errors.BackstayError, location: str, *, may_be_new
 
 def name_repositories_in_bucket(problem: errors.BackstayError, location: str, credentials: Mapping[str, str]) -> None:
     """Complete the error about a place in a bucket that has no repository. A successor may know only the bucket."""
-    if problem.kind is not errors.REPOSITORY_MISSING or parse_location(location).scheme not in ("s3", "az", "gs"):
+    if not isinstance(problem, errors.RepositoryMissing) or parse_location(location).scheme not in ("s3", "az", "gs"):
         return
     start, mark, parameters = location.partition("?")
     found = []
@@ -94,7 +94,7 @@ def name_repositories_in_bucket(problem: errors.BackstayError, location: str, cr
 
 
 def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None:
-    """Complete the error `KEY_UNAVAILABLE`."""
+    """Complete the error `KeyUnavailable`."""
     configured, mistake = tried.configured, ""
     if tried.has_passphrase and not tried.has_asked:
         mistake = "a passphrase was given, but only key files open this repository"

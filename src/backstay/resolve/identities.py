@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.errors import ErrorKind
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.resolve.key_files import HeldKey, is_lasting, read_key_file
 from backstay.runtime import file_status
@@ -98,7 +97,7 @@ def held_identities(files: Sequence[str], environment: Mapping[str, str]) -> tup
 def with_recipient_files(texts: Sequence[str]) -> list[str]:
     """The recipients in `texts`. The name of a file is replaced by the recipients in the file, as with `age -R`.
 
-    An example of such a file is `~/.ssh/id_ed25519.pub`. Raises `RECIPIENT_INVALID` for a file without recipients.
+    An example of such a file is `~/.ssh/id_ed25519.pub`. Raises `RecipientInvalid` for a file without recipients.
     """
     found: list[str] = []
     for text in map(str.strip, texts):
@@ -109,7 +108,7 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
         try:
             lines = [line.strip() for line in decode_text(read_small(path)).splitlines()]
         except (OSError, UnicodeDecodeError) as problem:
-            raise errors.RECIPIENT_INVALID.error(
+            raise errors.RecipientInvalid(
                 "cannot read the file that lists the recipients",
                 where=text,
                 why=str(problem),
@@ -117,7 +116,7 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
             ) from problem
         inside = [line for line in lines if is_for_age(line)]
         if not inside and any(line.startswith("-----BEGIN PGP PUBLIC") for line in lines):
-            raise errors.RECIPIENT_INVALID.error(
+            raise errors.RecipientInvalid(
                 "backstay takes gpg keys only from the keyring of gpg, not from a file",
                 where=text,
                 next_step=f"run `{suggest(ROUTINE, 'gpg --import {}', path)}`, "
@@ -125,7 +124,7 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
             )
         if not inside:
             why = "no line begins with age1, ssh-ed25519 or ssh-rsa"
-            raise errors.RECIPIENT_INVALID.error("the file has no public key to encrypt to", where=text, why=why)
+            raise errors.RecipientInvalid("the file has no public key to encrypt to", where=text, why=why)
         found += inside
     return found
 
@@ -140,15 +139,17 @@ def readable_by_others(files: Sequence[str]) -> list[str]:
     return found
 
 
-def read_identity(path: Path, option: str = "--identity", kind: ErrorKind = errors.IDENTITY_INVALID) -> str:
-    """The text of the key file `path`, the value of `option`. Raises an error of `kind`, and `USAGE` for an empty name."""
+def read_identity(
+    path: Path, option: str = "--identity", kind: type[errors.BackstayError] = errors.IdentityInvalid
+) -> str:
+    """The text of the key file `path`, the value of `option`. Raises an error of `kind`, and `Usage` for an empty name."""
     if path == Path():
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{option} names no file",
             next_step="write the path of the key file; if a variable should contain the path, check that the variable is set",
         )
     if _SECRET in str(path).upper():
-        raise kind.error(
+        raise kind(
             f"{option} needs the name of a file, but its value is the key itself",
             where=option,
             why="other users of this host can read command lines, and the shell keeps them in its history",
@@ -162,7 +163,7 @@ def read_identity(path: Path, option: str = "--identity", kind: ErrorKind = erro
         step = "correct the path, or the permissions of the file"
         if path.is_relative_to("/dev/fd") or path.is_relative_to("/proc/self/fd"):
             step = f"sudo closes the pipe of `<(...)`: send the key to standard input instead, and write `{option} -`"
-        raise kind.error(
+        raise kind(
             "cannot read the key file",
             where=str(path),
             why=why,

@@ -99,7 +99,7 @@ def plan_replacement(
 ) -> ReplacementPlan:
     """Plan to replace the keys with these `names`; by default the kit and operator.key. `directory` is for the new ones.
 
-    Raises `USAGE`, `TARGET_EXISTS`, and `SIGNING_KEY_INVALID` if the kit of a repository is missing.
+    Raises `Usage`, `TargetExists`, and `SigningKeyInvalid` if the kit of a repository is missing.
     """
     repositories = copies.run_in_repositories(lambda place: _original(place, copies))
     keys = []
@@ -160,7 +160,7 @@ def settings_with(publics: Collection[str], configuration: Configuration | None)
 
 def _original(place: RepositoryPlace, copies: AllCopies) -> Repository:
     if is_only_copy(place.state, copies.access_to(place.name)):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "this repository is a copy, and gets its keys from its original",
             where=place.repository.store.location,
             next_step="replace the keys of the original, and copy it again",
@@ -178,7 +178,7 @@ def _labels(names: Sequence[str], repositories: Collection[Repository]) -> list[
         if label == "kit" and label not in present:
             label = RECOVERY_LABEL
         if label not in {*present, RECOVERY_LABEL}:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"there is no repository and no key with the name `{name}`",
                 next_step=f"name one of these keys: {enumerated(sorted({*present, RECOVERY_LABEL}))}",
             )
@@ -205,7 +205,7 @@ def _new_kit(file: Path, repositories: Collection[Repository], copies: AllCopies
         locations = map(copies.full_location_of, copies.repository_names)
         text = kit_text(kit, "backstay", locations, now) + _MARK
     if not kit.is_replacement:
-        raise errors.TARGET_EXISTS.error(f"the keys in `{file}` were changed", next_step=_OTHER_DIRECTORY)
+        raise errors.TargetExists(f"the keys in `{file}` were changed", next_step=_OTHER_DIRECTORY)
     in_files = {identity.public for identity in given}
     offline = (recipient for recipient in _all_recipients(repositories) if recipient.offline)
     old = {recipient.public for recipient in offline if is_of_kit(recipient) or recipient.public in in_files}
@@ -220,7 +220,7 @@ def _new_identity(label: str, directory: Path, repositories: Collection[Reposito
     present = [one for repository in repositories for one in repository.trust.recipients if one.label == label]
     old = frozenset(recipient.public for recipient in _all_recipients(repositories) if recipient.label == label)
     if present[0].is_service:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{label}` is a key in a key service, where backstay cannot make another one",
             next_step="take the person's access away in that service, or remove this recipient",
         )
@@ -238,7 +238,7 @@ def _new_identity(label: str, directory: Path, repositories: Collection[Reposito
 
 def _new_passphrase(present: Sequence[TrustedRecipient], old: frozenset[str], passphrase: str) -> NewKey:
     if not passphrase:
-        raise errors.USAGE.error("the new passphrase is missing", next_step="add --passphrase, and type the new one")
+        raise errors.Usage("the new passphrase is missing", next_step="add --passphrase, and type the new one")
     for recipient in present:
         if recipient.passphrase and (identity := recipient.passphrase.identity(passphrase)).public == recipient.public:
             return NewKey(recipient=recipient, identity=identity, old=old - {identity.public})
@@ -248,12 +248,12 @@ def _new_passphrase(present: Sequence[TrustedRecipient], old: frozenset[str], pa
 
 
 def _saved_text(file: Path) -> str:
-    """The text that an earlier attempt has saved; empty if there is no file. Raises `TARGET_EXISTS` for any other file."""
+    """The text that an earlier attempt has saved; empty if there is no file. Raises `TargetExists` for any other file."""
     if not os.path.lexists(file):
         return ""
     text = read_identity(file)
     if _MARK not in text:
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"the key file `{file}` exists, and this command does not overwrite keys", next_step=_OTHER_DIRECTORY
         )
     return text
@@ -273,7 +273,7 @@ def _refuse_used(key: NewKey, repositories: Collection[Repository], kits: Kits, 
         if key.kit is not None:
             is_used |= key.kit.root.public in repository.former_roots
     if is_used:
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"`{key.file or key.recipient.label}` has a key of an earlier replacement", next_step=_OTHER_DIRECTORY
         )
 
@@ -288,4 +288,4 @@ def _save(key: NewKey) -> None:
         LocalDisk().sync_directory(key.file.parent.parent)
         write_durable(LocalDisk(), key.file, key.text.encode())
     if read_identity(key.file) != key.text:
-        raise errors.TARGET_EXISTS.error(f"another program has changed `{key.file}`", next_step=_OTHER_DIRECTORY)
+        raise errors.TargetExists(f"another program has changed `{key.file}`", next_step=_OTHER_DIRECTORY)

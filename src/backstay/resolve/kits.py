@@ -40,8 +40,8 @@ def kit_files_in(directories: Iterable[Path], repositories: Iterable[str]) -> li
 
 
 def read_kit_file(path: Path) -> KitFile:
-    """The kit, or only the root key, in a file. Raises `SIGNING_KEY_INVALID`."""
-    return KitFile(path, read_kit(read_identity(path, "--root-key", errors.SIGNING_KEY_INVALID), str(path)))
+    """The kit, or only the root key, in a file. Raises `SigningKeyInvalid`."""
+    return KitFile(path, read_kit(read_identity(path, "--root-key", errors.SigningKeyInvalid), str(path)))
 
 
 def readable_kits(paths: Iterable[Path]) -> Iterator[KitFile]:
@@ -52,13 +52,13 @@ def readable_kits(paths: Iterable[Path]) -> Iterator[KitFile]:
 
 
 class Kits:
-    """The kits in the given files. Raises `SIGNING_KEY_INVALID`."""
+    """The kits in the given files. Raises `SigningKeyInvalid`."""
 
     def __init__(self, files: Sequence[Path]) -> None:
         self.given = [read_kit_file(file) for file in files]
 
     def of(self, repository: Repository, name: str = "") -> KitFile:
-        """The kit whose root key counts in `repository`. Raises `SIGNING_KEY_INVALID`.
+        """The kit whose root key counts in `repository`. Raises `SigningKeyInvalid`.
 
         With the repository's `name` in backstay.toml, its own kit is also looked for beside the given files.
         """

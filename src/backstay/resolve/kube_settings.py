@@ -36,7 +36,7 @@ class KubeSettings:
 
     @contextmanager
     def open(self, source: str, reporting: Reporter, *, at: str | None = None) -> Iterator[Objects]:
-        """The objects of `source`. Raises the errors of `Sources.open`, and `ENCRYPTION_CONFIG_INVALID`."""
+        """The objects of `source`. Raises the errors of `Sources.open`, and `EncryptionConfigInvalid`."""
         wanted = self.sources.at if at is None else at
         revision = self.revision if at is None else 0
         if wanted.isdigit() and not has_several_backups(source, self.sources.access):
@@ -58,7 +58,7 @@ class KubeSettings:
             raise
 
     def settings(self, revision: int = 0) -> Settings:
-        """How the objects are decoded. Raises `ENCRYPTION_CONFIG_INVALID`."""
+        """How the objects are decoded. Raises `EncryptionConfigInvalid`."""
         release = Release.parse(self.kubernetes_version) if self.kubernetes_version else None
         return Settings(Revision(revision), self.decryption(), release, self.prefixes, self.with_managed_fields)
 
@@ -108,7 +108,7 @@ class KubeSettings:
             yield objects, None
 
     def decryption(self) -> Decryption | None:
-        """The providers of --encryption-config, or else `known_keys`. Raises `ENCRYPTION_CONFIG_INVALID`."""
+        """The providers of --encryption-config, or else `known_keys`. Raises `EncryptionConfigInvalid`."""
         return decryption_of(self._files()[1], self.kms_keys, self.kms_socket) or self.known_keys
 
     @property

@@ -48,12 +48,12 @@ def explain_lost_repository(problem: errors.BackstayError, name: str, lost: Repo
 
 
 def refuse_shared_id(configuration: Configuration, source: str, target: str) -> None:
-    """Raise `USAGE` if a cluster backs up to both of these repositories, because a copy would give them the same ID."""
+    """Raise `Usage` if a cluster backs up to both of these repositories, because a copy would give them the same ID."""
     shared = [
         cluster.name for cluster in configuration.clusters_of(target) if cluster in configuration.clusters_of(source)
     ]
     if shared:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"nothing was copied, because the cluster {shared[0]} backs up to both {source} and {target}",
             why="a copy has the same ID as its source, so other hosts would report the two repositories as rolled back",
             next_step=advice(

@@ -60,7 +60,7 @@ class BackupRequest:
 
 
 class ManualBackup:
-    """One request, with the `settings` that hold for it. Raises `USAGE` and `COMPANION_UNREADABLE` before etcd is read."""
+    """One request, with the `settings` that hold for it. Raises `Usage` and `CompanionUnreadable` before etcd is read."""
 
     def __init__(self, request: BackupRequest, access: Access, reporter: Reporter) -> None:
         if request.cluster:
@@ -95,7 +95,7 @@ class ManualBackup:
         wanted = request.companions or self.settings.companions
         recipients = request.companion_recipients or self.settings.companion_recipients
         if request.companion_recipients and not wanted:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "--companion-recipient works only together with --with-companions",
                 where="--companion-recipient",
                 next_step="add --with-companions with the files to encrypt, or leave out --companion-recipient",
@@ -149,7 +149,7 @@ class ManualBackup:
                 return create_backup(target, source, replace(options, began=began), progress)
         except errors.BackstayError as problem:
             # A mistake on the command line is no attempt, and a failing storage would fail again.
-            if problem.kind is not errors.USAGE and problem.kind.side is not errors.Side.STORAGE:
+            if not isinstance(problem, errors.Usage) and problem.kind.side is not errors.Side.STORAGE:
                 failure = Entry(kind=Kind.BACKUP, time=began, result=problem.kind.code)
                 record(repository, self.settings.cluster, [failure], key)
             raise

@@ -81,7 +81,7 @@ def host_for(
     """The host for `doctor` and `recover`: a `ManualHost` if they mean a single member that was started by hand.
 
     That is the one with `data_dir`, else the one at `endpoints` or at those of backstay.toml, else the only one. A caller that
-    will ask a person to stop it `saves` its command line. Raises `INSTALLATION_UNCLEAR` if several fit, or if another etcd
+    will ask a person to stop it `saves` its command line. Raises `InstallationUnclear` if several fit, or if another etcd
     was last backed up. A caller that `only_examines` gets the installed etcd if that may be meant too.
     """
     host = LocalHost(access.root)
@@ -131,10 +131,10 @@ class _Found:
 
 
 def _with_directory(found: _Found, data_dir: Path) -> list[ManualEtcd]:
-    """The stores that --data-dir names. Raises `INSTALLATION_UNCLEAR` if it can name nothing else for this user."""
+    """The stores that --data-dir names. Raises `InstallationUnclear` if it can name nothing else for this user."""
     fitting = [one for one in found.singles if one.data_directory == data_dir.resolve()]
     if found.known and not fitting and not found.has_installation and os.geteuid() != 0:
-        raise errors.INSTALLATION_UNCLEAR.error(
+        raise errors.InstallationUnclear(
             f"`{data_dir}` is not the data directory of a single etcd that was started by hand",
             why=f"the known directories: {', '.join(dict.fromkeys(str(one.data_directory) for one in found.known))}",
             next_step="correct --data-dir, or leave it out",
@@ -145,7 +145,7 @@ def _with_directory(found: _Found, data_dir: Path) -> list[ManualEtcd]:
 def _last_backed_up(
     found: _Found, file: str, urls: Sequence[str], *, is_named: bool, only_examines: bool
 ) -> LastBackedUp | None:
-    """The store that the configuration `file` has last backed up, if it still counts. Raises `INSTALLATION_UNCLEAR`."""
+    """The store that the configuration `file` has last backed up, if it still counts. Raises `InstallationUnclear`."""
     installed_urls = [url for etcd in found.discovery.found for url in etcd.client_urls]
     last = last_backed_up(found.state, file, urls or installed_urls)
     if last is None:
@@ -205,7 +205,7 @@ def _host_of(
 
 
 def refuse_member_of_several(host: Host, source: str) -> None:
-    """Raise `LAYOUT_UNSUPPORTED` if the only etcd of this host was started manually and has other members.
+    """Raise `LayoutUnsupported` if the only etcd of this host was started manually and has other members.
 
     `recover` cannot stop and start the other members, so the error has the command that restores `source` for all of them.
     """
@@ -221,7 +221,7 @@ def refuse_member_of_several(host: Host, source: str) -> None:
         source or Command("SOURCE"),
         etcd.flags["initial-cluster"],
     )
-    raise errors.LAYOUT_UNSUPPORTED.error(
+    raise errors.LayoutUnsupported(
         "recover does not support a manually started member of a cluster with several members",
         where=str(etcd.data_dir),
         why=f"process {etcd.process} is the member {etcd.name}, one of {etcd.member_count}, and no unit or manifest starts it",
@@ -235,7 +235,7 @@ def refuse_member_of_several(host: Host, source: str) -> None:
 
 
 def refuse_unknown_start(host: Host, access: Access) -> None:
-    """Raise `NO_ETCD_FOUND` for an ordinary user whose backstay.toml names a local store of which nothing else is known.
+    """Raise `NoEtcdFound` for an ordinary user whose backstay.toml names a local store of which nothing else is known.
 
     `recover` would take this for a new control plane, and ask for root.
     """
@@ -249,7 +249,7 @@ def refuse_unknown_start(host: Host, access: Access) -> None:
     ):
         return
     if not _has_installation(discover(host.root), host):
-        raise errors.NO_ETCD_FOUND.error(
+        raise errors.NoEtcdFound(
             f"it is unknown how the etcd at {clusters[0].endpoints[0]} is started, and where its data is",
             why="this user runs no such single member, and no backup has saved its command line",
             next_step="start it as usual, even with an empty directory; rename a damaged one first. Then run the same command "
@@ -280,7 +280,7 @@ def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEt
     if own := [one for one in fitting if file in one.configurations or not one.configurations]:
         return own
     other = fitting[0]
-    raise errors.INSTALLATION_UNCLEAR.error(
+    raise errors.InstallationUnclear(
         f"`{file}` has never backed up the etcd with the directory `{other.data_directory}`",
         why=f"that etcd has the same address, but belongs to {', '.join(sorted(other.configurations))}",
         next_step=f"if you mean it, add {fragment('--data-dir {}', other.data_directory)}. Otherwise start yours as usual, even "
@@ -335,7 +335,7 @@ def _displaces_installation(
 ) -> bool:
     """Whether the etcd that was `last` backed up is meant instead of an installed one.
 
-    If both may be meant, it raises `INSTALLATION_UNCLEAR` for a caller that `may_ask`.
+    If both may be meant, it raises `InstallationUnclear` for a caller that `may_ask`.
     """
     if _is_unused_since(last.since, discovery, host):
         return True
@@ -352,7 +352,7 @@ def _is_saved(last: LastBackedUp, known: Iterable[ManualEtcd]) -> bool:
 def _with_last_first(
     fitting: Sequence[ManualEtcd], last: LastBackedUp, installed: set[Path | None]
 ) -> list[ManualEtcd]:
-    """Puts first those that run, were `last` backed up, or were seen since. Raises `INSTALLATION_UNCLEAR` if all are older."""
+    """Puts first those that run, were `last` backed up, or were seen since. Raises `InstallationUnclear` if all are older."""
 
     def is_current(one: ManualEtcd) -> bool:
         return bool(one.etcd.process) or one.data_directory == last.directory or one.saved_at > last.since
@@ -378,7 +378,7 @@ def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
 
 def _two_etcds(last: LastBackedUp, installed: Installation) -> errors.BackstayError:
     choices = (fragment("--data-dir {}", directory) for directory in (installed.data_dir, last.directory) if directory)
-    return errors.INSTALLATION_UNCLEAR.error(
+    return errors.InstallationUnclear(
         f"the etcd that was last backed up at {last.endpoints[0]} is not the installed one",
         why=f"it was started by hand, with its data in {last.directory or 'an unknown directory'}; the {installed} has its "
         f"data in {installed.data_dir}",
@@ -388,7 +388,7 @@ def _two_etcds(last: LastBackedUp, installed: Installation) -> errors.BackstayEr
 
 def _start_unknown(last: LastBackedUp, others: Sequence[Path]) -> errors.BackstayError:
     place = f"has its data in {last.directory}" if last.directory else "has its data in an unknown directory"
-    return errors.INSTALLATION_UNCLEAR.error(
+    return errors.InstallationUnclear(
         f"the etcd that was last backed up {place}, and it is unknown how it is started",
         why=f"the backup was not allowed to read its settings. The known directories may be older: {', '.join(map(str, others))}",
         next_step="start it as usual. If it fails, rename its directory, and start it with an empty one. Then run the same "
@@ -407,7 +407,7 @@ def _only_one(fitting: Sequence[ManualEtcd], file: str) -> ManualEtcd:
     if not others:
         return chosen
     choices = {one.data_directory: one.etcd.endpoint for one in (chosen, *others)}
-    raise errors.INSTALLATION_UNCLEAR.error(
+    raise errors.InstallationUnclear(
         f"this host has {len(choices)} etcds that were started by hand",
         why="; ".join(f"{url} keeps its data in {directory}" for directory, url in choices.items()),
         next_step="choose one: " + " or ".join(fragment("--data-dir {}", directory) for directory in choices),

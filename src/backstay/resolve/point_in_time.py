@@ -68,7 +68,7 @@ def opened_objects(
         if dated:
             revision = dated_revision(objects, dated, now)
             if revision is None:
-                raise problem or errors.POINT_NOT_FOUND.error(
+                raise problem or errors.PointNotFound(
                     f"backstay cannot find out which revision `{source}` had at the time `{at}`",
                     where=source,
                     next_step="specify a later time, or none. The `kube` commands also take --revision",

@@ -50,7 +50,7 @@ def save_before_compaction(
 ) -> None:
     """Save the history of this etcd, if backstay.toml archives its changes. Every compaction by backstay begins with this.
 
-    Raises `COMPACTION_REFUSED` if no repository has the changes up to `revision`. That is only a warning if etcd is running out of
+    Raises `CompactionRefused` if no repository has the changes up to `revision`. That is only a warning if etcd is running out of
     space, or if the caller gives another reason in `override`.
     """
     access = Access.from_arguments((), environment)
@@ -66,7 +66,7 @@ def save_before_compaction(
         if not is_saved and not _was_saved_before(cluster, own, options, revision):
             why = override or find_urgency(options, SystemClock(), host_root(environment))
             if not why:
-                raise errors.COMPACTION_REFUSED.error(
+                raise errors.CompactionRefused(
                     f"etcd was not compacted, because the latest changes of {cluster.name} could not be saved in any repository",
                     why="; ".join(f"{copy}: {reason}" for copy, reason in reasons.items()),
                 )

@@ -42,7 +42,7 @@ class RepairResult:
 
 
 class Repair:
-    """One repair. `request` describes its full backup; the source is empty if the user has named none. Raises `USAGE`."""
+    """One repair. `request` describes its full backup; the source is empty if the user has named none. Raises `Usage`."""
 
     def __init__(
         self, planned: PlannedRepair, request: BackupRequest, access: Access, reporter: Reporter, progress: Progress
@@ -224,7 +224,7 @@ def _unrepairable(planned: PlannedRepair) -> list[str]:
         for name in planned.plan.needs_identity
     ]
     if planned.is_copy and (planned.plan.loses_data or planned.plan.new_slots or planned.plan.bring_back):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "this copy of a repository is damaged, and only files of its original can repair it",
             where=planned.repository.store.location,
             next_step="name the original with --copy LOCATION; if that is damaged too, repair it, and copy it again",

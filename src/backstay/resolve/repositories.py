@@ -144,7 +144,7 @@ class Access:
         return self.recovered_root or host_root(self.environment)
 
     def configuration_file(self) -> Path:
-        """The path of backstay.toml. Raises `CONFIGURATION_NOT_FOUND`."""
+        """The path of backstay.toml. Raises `ConfigurationNotFound`."""
         return find(self.config, self.environment, Path())
 
     def find_configuration(self) -> Configuration | None:
@@ -207,11 +207,11 @@ class Access:
         return "" if self.state_directory == machine.system_state() else os.path.abspath(self.state_directory)
 
     def identities(self) -> tuple[AgeIdentity, ...]:
-        """The identities of the files and of the environment. Raises `IDENTITY_INVALID`."""
+        """The identities of the files and of the environment. Raises `IdentityInvalid`."""
         return tuple(identity for identities in self.identities_by_file().values() for identity in identities)
 
     def identities_by_file(self) -> dict[str, Sequence[AgeIdentity]]:
-        """The identities under the name of their file or variable. Raises `IDENTITY_INVALID`."""
+        """The identities under the name of their file or variable. Raises `IdentityInvalid`."""
         found: dict[str, Sequence[AgeIdentity]] = {
             name: () if is_ssh_key(text) else read_identities(text, name)  # an SSH key opens no repository
             for name, text in given_identities(self.identity_files, self.environment)
@@ -317,7 +317,7 @@ def _naming_origin(where: Location, access: Access, only_of: str = "") -> Iterat
 def opened_destination(
     location: str, access: Access, retry_policy: RetryPolicy | None = None
 ) -> AbstractContextManager[BlobStore]:
-    """The store into which a command puts backups, although it may be empty. Raises `STORAGE_ABSENT` if its disk is not mounted.
+    """The store into which a command puts backups, although it may be empty. Raises `StorageAbsent` if its disk is not mounted.
 
     `opened_repository` needs no such check, because an empty mount point has no repository.
     """
@@ -344,7 +344,7 @@ def opened_repository(
 ) -> Iterator[Repository]:
     """The repository at `location`, opened with the given identities, or else with this host's own and the configured ones.
 
-    Raises `REPOSITORY_ROLLED_BACK` if this host remembers a newer state of the repository, or another repository in its place.
+    Raises `RepositoryRolledBack` if this host remembers a newer state of the repository, or another repository in its place.
 
     `read_only` is for commands that only read, and for dry runs; `may_pin` lets them still reserve a backup. `cache` is a directory
     for blocks of a remote repository, which stay encrypted. Commands that verify or write must not use a cache.
@@ -492,7 +492,7 @@ def _remains(store: BlobStore, access: Access) -> Repository | None:
 
 
 def explain_key(problem: errors.BackstayError, access: Access, *, has_read: bool, has_asked: bool) -> None:
-    """Complete the error `KEY_UNAVAILABLE` with what was tried; see `TriedKeys`."""
+    """Complete the error `KeyUnavailable` with what was tried; see `TriedKeys`."""
     configured = access.named.entry.identity if access.named is not None else None
     tried = TriedKeys(
         access.identity_files, access.environment, configured,
@@ -527,14 +527,14 @@ def _spellings(passphrase: str) -> tuple[str, ...]:
 
 
 def _require_known_to_kit(access: Access, repository: Repository) -> None:
-    """Raise `REPOSITORY_ROLLED_BACK` if a given kit has replaced another one, and no given kit has signed the repository.
+    """Raise `RepositoryRolledBack` if a given kit has replaced another one, and no given kit has signed the repository.
 
     Somebody with the old kit can put the old trust documents back, and admit a host whose forged backups the new kit opens. A new
     machine remembers nothing, so only the kit can notice that.
     """
     kits = access.kits()
     if any(kit.is_replacement for kit in kits) and not any(repository.is_signed_by(kit.root.public) for kit in kits):
-        raise errors.REPOSITORY_ROLLED_BACK.error(
+        raise errors.RepositoryRolledBack(
             "this repository does not know the given recovery kit",
             where=repository.store.location,
             why="either it is another repository, or it has missed the replacement of the kit, or somebody has put its old "

@@ -49,34 +49,32 @@ class Move:
 
 
 def plan_move(named: Named | None, target: str) -> Move:
-    """Plan the change of backstay.toml. Raises `USAGE` now, before anything is copied."""
+    """Plan the change of backstay.toml. Raises `Usage` now, before anything is copied."""
     if named is None:
-        raise errors.USAGE.error("--switch needs the name of a repository in backstay.toml", next_step=_BY_HAND)
+        raise errors.Usage("--switch needs the name of a repository in backstay.toml", next_step=_BY_HAND)
     file = named.file.resolve()
     if not os.access(file.parent, os.W_OK):
-        raise errors.USAGE.error(f"this user cannot change `{file}`", next_step="run the command with sudo")
+        raise errors.Usage(f"this user cannot change `{file}`", next_step="run the command with sudo")
     where = parse_location(target)
     location = os.path.abspath(where.path) if where.scheme == "file" else target
     try:
         text = with_location(decode_text(file.read_bytes()), named.entry.name, location)
     except ValueError as problem:
-        raise errors.USAGE.error(f"backstay cannot edit `{file}`", why=str(problem), next_step=_BY_HAND) from problem
+        raise errors.Usage(f"backstay cannot edit `{file}`", why=str(problem), next_step=_BY_HAND) from problem
     parsed = read(text.encode())
     if parsed.mistakes:
         mistake = parsed.mistakes[0]
-        raise errors.USAGE.error(
-            f"{named.entry.name} cannot move there", why=mistake.problem, next_step=mistake.suggestion
-        )
+        raise errors.Usage(f"{named.entry.name} cannot move there", why=mistake.problem, next_step=mistake.suggestion)
     move = Move(source=named, location=location, file=file, text=text, configuration=parsed.require(str(file)))
     if other := _repository_at(move.configuration, move):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{move.name} cannot move to `{location}`, because {other} receives backups there",
             where=str(file),
             next_step="choose an empty location",
         )
     for entry in named.configuration.repositories.values():
         if not move.is_done and _is_inside(location, entry.location):
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"{move.name} cannot move to `{location}`, because that is inside the location of {entry.name}",
                 where=str(file),
                 why=f"deleting or losing `{entry.location}` would delete the moved backups too",
@@ -86,7 +84,7 @@ def plan_move(named: Named | None, target: str) -> Move:
 
 
 def revalidate(move: Move) -> Move:
-    """Plan `move` again for the current backstay.toml. Raises `USAGE` if an edit during the copy conflicts with it."""
+    """Plan `move` again for the current backstay.toml. Raises `Usage` if an edit during the copy conflicts with it."""
     current = load(move.file)
     entry = current.repositories.get(move.name)
     if entry is None:
@@ -99,7 +97,7 @@ def revalidate(move: Move) -> Move:
         conflict = f"another cluster has started to use {move.name}"
     else:
         return plan_move(Named(entry, current, move.source.file), move.location)
-    raise errors.USAGE.error(
+    raise errors.Usage(
         f"{move.name} was not switched, because backstay.toml changed during the copy",
         where=str(move.file),
         why=conflict,
@@ -108,7 +106,7 @@ def revalidate(move: Move) -> Move:
 
 
 def timer_credentials(move: Move, access: Access) -> list[TimerCredentials]:
-    """Return the credentials in `access` that the timers need. Raises `STORAGE_DENIED` if saving them would break a storage."""
+    """Return the credentials in `access` that the timers need. Raises `StorageDenied` if saving them would break a storage."""
     credentials = [
         TimerCredentials(
             move.file,

@@ -35,8 +35,8 @@ def look_up(
 ) -> Named | None:
     """The configured repository with the name `text`; None for a location.
 
-    `config` is the value of --config, or empty. Raises `USAGE` for an unknown name and for plain copies unless it `accepts_plain`,
-    `CONFIGURATION_INVALID`, and `CONFIGURATION_NOT_FOUND` for a missing `config`.
+    `config` is the value of --config, or empty. Raises `Usage` for an unknown name and for plain copies unless it `accepts_plain`,
+    `ConfigurationInvalid`, and `ConfigurationNotFound` for a missing `config`.
     """
     if not text or "/" in text or text in (".", "..") or text.startswith("::"):
         return None
@@ -57,7 +57,7 @@ def look_up(
             return None
         raise _unknown(text, configuration, file)
     if entry.form is Form.PLAIN and not accepts_plain:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` keeps backups as plain files, and this command needs a repository",
             where=str(file),
             why=f'the configuration has `form = "plain"` for `{text}`',
@@ -68,7 +68,7 @@ def look_up(
 
 
 def configuration_file(config: str, environment: Mapping[str, str], directory: Path) -> Path | None:
-    """The file that `config` or a variable names, else the first in the usual places. Raises `CONFIGURATION_NOT_FOUND`."""
+    """The file that `config` or a variable names, else the first in the usual places. Raises `ConfigurationNotFound`."""
     if config or environment.get("BACKSTAY_CONFIG"):
         return find(config, environment, directory)
     return next((path for path in candidates(environment, directory) if os.path.isfile(path)), None)
@@ -79,23 +79,23 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
     better = nearest(text, names)
     if text in configuration.clusters:
         listed = ", ".join(repository.name for repository in configuration.clusters[text].repositories)
-        return errors.USAGE.error(
+        return errors.Usage(
             f"`{text}` is a cluster, not a repository",
             where=str(file),
             next_step=f"specify a repository of this cluster: {listed}. To select the cluster, use "
             f"`{fragment('--cluster {}', text)}`",
         )
     if text in ("replace", "rotate", "renew", "new"):  # as in `backstay kit replace`
-        return errors.USAGE.error(
+        return errors.Usage(
             f"`{text}` is not a repository",
             next_step=advice("to replace the recovery kit, run `backstay recipient replace --root-key KIT`"),
         )
     if text == "latest":
-        return errors.USAGE.error(
+        return errors.Usage(
             "`latest` is a backup, not a repository",
             next_step=f"specify the repository first: `{names[0] if names else 'REPO'} --at latest`",
         )
-    return errors.USAGE.error(
+    return errors.Usage(
         f"the configuration has no repository `{text}`, and no directory has that name",
         where=str(file),
         why=f"the repositories in the configuration: {', '.join(names) or 'none'}",
@@ -106,21 +106,21 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
 
 
 def named_cluster(configuration: Configuration, name: str, file: Path) -> Cluster:
-    """The cluster with this name, or the only cluster. Raises `USAGE`, with the nearest name."""
+    """The cluster with this name, or the only cluster. Raises `Usage`, with the nearest name."""
     if name in configuration.clusters:
         return configuration.clusters[name]
     if not name and len(configuration.clusters) == 1:
         return next(iter(configuration.clusters.values()))
     if not name:
         names = ", ".join(configuration.clusters) or "none"
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "you must specify the cluster",
             where=str(file),
             why=f"the clusters in the configuration: {names}",
             next_step="add the name of one of these clusters to the command",
         )
     better = nearest(name, list(configuration.clusters))
-    raise errors.USAGE.error(
+    raise errors.Usage(
         f"the configuration has no cluster {name!r}",
         where=str(file),
         why=f"the clusters in the configuration: {', '.join(configuration.clusters) or 'none'}",

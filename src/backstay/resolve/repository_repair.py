@@ -49,7 +49,7 @@ class PlannedRepair:
 def planned_repair(
     location: str, copy_locations: Sequence[str], access: Access, reporter: Reporter, progress: Progress
 ) -> Iterator[PlannedRepair]:
-    """Plan the repair. Raises `COPY_DIVERGED` for a copy of another repository, and the errors of opening and planning."""
+    """Plan the repair. Raises `CopyDiverged` for a copy of another repository, and the errors of opening and planning."""
     with ExitStack() as stack:
         view = OverlayStore(stack.enter_context(opened_store(location, access)))
         copies = [stack.enter_context(opened_store(copy, access, read_only=True)) for copy in copy_locations]
@@ -95,7 +95,7 @@ def _open_with_replacements(
     if (own_id := next(filter(None, map(repository_id, (view, *versions))), None)) is not None:
         for copy in copies:
             if repository_id(copy) != own_id:
-                raise errors.COPY_DIVERGED.error(
+                raise errors.CopyDiverged(
                     "this location has no copy of the damaged repository",
                     where=copy.location,
                     next_step="give --copy only for an exact copy; the other repositories of backstay.toml are used anyway",

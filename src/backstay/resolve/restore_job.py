@@ -80,7 +80,7 @@ def _require_one_cluster(repository: Repository, points: Sequence[Manifest]) -> 
 def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDirOptions:
     """Return `options` with a revision bump, unless the user has decided about it. `source` is None for a snapshot file.
 
-    Without a bump, a watch from before the restore receives neither the later changes nor an error. Raises `USAGE` if members that
+    Without a bump, a watch from before the restore receives neither the later changes nor an error. Raises `Usage` if members that
     are restored separately might get different revisions.
     """
     if options.changes.bump is not None or options.changes.keep_revision:
@@ -89,7 +89,7 @@ def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDir
     if source is not None:
         bump = bump_after(_highest_known_revision(source.chosen), source.state.revision or source.point.facts.revision)
     if bump != DEFAULT_BUMP and len(options.cluster.members) > len(options.targets):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the revision was bumped after this backup, so you must specify the bump for members that are restored separately",
             why="every member must get the same revision, and another host may know of other backups",
             next_step=f"add `{fragment('--bump-revision {}', bump)}` on every member, or restore them at once with --all-members",

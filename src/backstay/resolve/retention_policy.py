@@ -58,14 +58,14 @@ def max_key_loss_of(access: Access, cluster: str) -> float:
 def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
     """The policy for `cluster`. If `cluster` is empty, the policy for the only cluster that has backups in the repository.
 
-    None if backstay.toml has no such cluster. Raises `USAGE` if `cluster` is empty and several clusters use the repository.
+    None if backstay.toml has no such cluster. Raises `Usage` if `cluster` is empty and several clusters use the repository.
     """
     named, clusters = access.named, _clusters(access, cluster)
     if named is None or not clusters:
         return None
     entry = named.entry
     if len(clusters) > 1:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{len(clusters)} clusters use `{entry.name}`, so you must choose whose retention rules to use",
             where=str(named.file),
             why="the clusters are "

@@ -31,6 +31,6 @@ def prepare_secret_directory(directory: Path, state: Path) -> None:
 
 
 def save_secret(file: Path, text: str, state: Path) -> None:
-    """Write a new file that only its owner can read. Raises `TARGET_EXISTS`."""
+    """Write a new file that only its owner can read. Raises `TargetExists`."""
     prepare_secret_directory(file.parent, state)
     write_durable(LocalDisk(), file, text.encode(), mode=0o600)

@@ -62,8 +62,8 @@ def open_backup(
 
     `keys` has the keys of an encrypted store.
 
-    An uncompressed file is not copied until a client requests a snapshot. Raises `LISTENING_FAILED`,
-    `SERVER_CERTIFICATE_UNUSABLE`, what `open_store` raises, and what `view_state` raises.
+    An uncompressed file is not copied until a client requests a snapshot. Raises `ListeningFailed`,
+    `ServerCertificateUnusable`, what `open_store` raises, and what `view_state` raises.
     """
     _refuse_joining(settings)
     store = open_store(source, refuse_in_use=False, unpacking=unpacking)
@@ -94,7 +94,7 @@ def open_point_server(
 
 def _refuse_joining(settings: ServerSettings) -> None:
     if settings.joins_existing:
-        raise errors.SEVERAL_MEMBERS_WANTED.error(
+        raise errors.SeveralMembersWanted(
             "`serve --from` always runs as a single member, so it cannot join an existing cluster",
             where="--initial-cluster-state",
             next_step="remove the setting `initial-cluster-state` from the flags, the environment variables or the configuration "

@@ -41,7 +41,7 @@ def restore_directories(
 ) -> RestoreOutput:
     """Write the `targets`, all below `parent` if there is one. `log_of` is a data directory whose log continues `source`.
 
-    Raises `TARGET_EXISTS`, and the errors of opening, examining and writing.
+    Raises `TargetExists`, and the errors of opening, examining and writing.
     """
     refuse_occupied_targets(targets, parent)
     keep_small_blocks()

@@ -114,7 +114,7 @@ class Sources:
             explain_address(problem, source, self.access)
             raise
         except FormatError as problem:
-            raise errors.FORMAT_INVALID.error(
+            raise errors.FormatInvalid(
                 problem.what,
                 where=f"{source}, {problem.where}",
                 why=problem.why,
@@ -207,9 +207,9 @@ class Sources:
 
 
 def refuse_point(source: str, at: str, cluster: str) -> None:
-    """Raise `USAGE` if a backup is named for a source that is not a repository."""
+    """Raise `Usage` if a backup is named for a source that is not a repository."""
     if at or cluster:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{source}` is not a repository, so you cannot choose a backup in it",
             where=source,
             next_step=advice(

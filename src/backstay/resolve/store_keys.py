@@ -16,12 +16,12 @@ _CONFIGURATION = re.compile(r"^\s*\{|^\s*\"?(apiVersion|kind|resources)\"?\s*:",
 
 
 def read_store_keys(path: Path) -> Sealing:
-    """The keys in `path`. Raises `ENCRYPTION_CONFIG_INVALID`, `SOURCE_UNREADABLE`, `KMS_PLUGIN_FAILED`."""
+    """The keys in `path`. Raises `EncryptionConfigInvalid`, `SourceUnreadable`, `KmsPluginFailed`."""
     return keys_from(read_text(path), str(path))
 
 
 def keys_from(text: str, where: str) -> Sealing:
-    """The keys in `text`, which was read from `where`. Raises `ENCRYPTION_CONFIG_INVALID`, `KMS_PLUGIN_FAILED`."""
+    """The keys in `text`, which was read from `where`. Raises `EncryptionConfigInvalid`, `KmsPluginFailed`."""
     if is_configuration(text):
         return read_sealing(text, where)
     return read_key_file(text, where)

@@ -13,13 +13,13 @@ Retype = Callable[[str], str]
 
 
 def require_zone(text: str, now: datetime, retype: Retype) -> None:
-    """Raise `USAGE` for a time of day without a zone if this host is not in UTC, and for a time that has not come yet today.
+    """Raise `Usage` for a time of day without a zone if this host is not in UTC, and for a time that has not come yet today.
 
     Any other text passes, including a tag or an invalid time, because the caller reports those.
     """
     if lacks_zone(text) and (offset := _local_offset(text, now)) is not None:
         plain = text.strip()
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` has no time zone, and the clock of this host is not set to UTC",
             next_step=advice(
                 "for local time: {}\nfor UTC: {}",
@@ -30,7 +30,7 @@ def require_zone(text: str, now: datetime, retype: Retype) -> None:
     try:
         read_relative(text, now)
     except NotYetToday as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` has not come yet today",
             why=f"it is now {now:%H:%M:%S} UTC",
             next_step=advice(

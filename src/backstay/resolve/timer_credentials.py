@@ -57,7 +57,7 @@ class TimerCredentials:
             others = [variables for variables in (self._given, saved) if _has_other_login(scheme, variables, future)]
             if others and not self._reaches(location, future) and any(self._reaches(location, one) for one in others):
                 example = own_variable(CREDENTIALS[scheme][0], name)
-                return errors.STORAGE_DENIED.error(
+                return errors.StorageDenied(
                     f"the scheduled backups could not reach {name}",
                     where=str(self._file.path),
                     why=f"they use this file for every {scheme}:// repository, and this shell has other settings",

@@ -44,7 +44,7 @@ class VariablesFile:
         return os.access(nearest, os.R_OK | os.W_OK)
 
     def read(self) -> dict[str, str]:
-        """The saved variables. Raises `USAGE`."""
+        """The saved variables. Raises `Usage`."""
         if not file_status.exists(self.path):
             return {}
         _check_variables(self.path)
@@ -141,17 +141,17 @@ def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, s
 
 
 def _check_variables(file: Path) -> None:
-    """Refuse a file that systemd would not read completely, because it reports no error. Raises `USAGE`."""
+    """Refuse a file that systemd would not read completely, because it reports no error. Raises `Usage`."""
     content = file.read_bytes()
     if marked_encoding(content):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the file begins with a byte-order mark, so systemd cannot read its first line, and may ignore variables",
             where=str(file),
             next_step="save the file as UTF-8 without a byte-order mark (BOM)",
         )
     for number, line in enumerate(decode_text(content).splitlines(), start=1):
         if line.split()[:1] == ["export"]:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "systemd ignores lines that begin with `export`, so the backups would lack this variable",
                 where=f"{file}:{number}",
                 next_step="remove the word `export`: the line may contain only NAME=value",

@@ -21,11 +21,11 @@ def is_out_of_memory(failure: BaseException) -> bool:
 
 
 def memory_error() -> BackstayError:
-    """The error `MEMORY_EXHAUSTED`, with the used memory and the limit."""
+    """The error `MemoryExhausted`, with the used memory and the limit."""
     had = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss << 10
     limit = memory_limit()
     allowed = f"; its limit is {size_text(limit)}" if limit is not None else ""
-    return errors.MEMORY_EXHAUSTED.error(
+    return errors.MemoryExhausted(
         "the command ran out of memory", why=f"the command used {size_text(had)} and needed more{allowed}"
     )
 

@@ -78,9 +78,7 @@ def of_all_clusters[Result](jobs: Iterable[Callable[[], Result]]) -> list[Result
 
 def unexpected(defect: Exception) -> errors.BackstayError:
     """Convert an unexpected exception into an error for the report, so that the run continues with the other copies."""
-    problem = (
-        memory_error() if is_out_of_memory(defect) else errors.UNEXPECTED.error(f"{type(defect).__name__}: {defect}")
-    )
+    problem = memory_error() if is_out_of_memory(defect) else errors.Unexpected(f"{type(defect).__name__}: {defect}")
     problem.__cause__ = defect
     return problem
 
@@ -96,7 +94,7 @@ def outcome[Result](job: Callable[[], Result]) -> Result | errors.BackstayError:
 
 
 def _late(name: str, seconds: float) -> errors.BackstayError:
-    return errors.COPY_LATE.error(
+    return errors.CopyLate(
         f"the storage {name} is too slow: storing or checking its backups took more than {seconds:.0f} seconds",
         where=name,
     )

@@ -108,7 +108,7 @@ class OpenedServer:
         await self._server.start()
 
     async def wait(self) -> None:
-        """Wait until the server is stopped. Raises `JOURNAL_STOPPED` or `STORE_DEFECT` if the store has failed."""
+        """Wait until the server is stopped. Raises `JournalStopped` or `StoreDefect` if the store has failed."""
         await self._server.wait()
 
     async def stop(self, grace_seconds: float) -> None:
@@ -116,7 +116,7 @@ class OpenedServer:
         await self._server.stop(grace_seconds)
 
     def reload_certificates(self) -> None:
-        """Read the certificate files now. If this raises `SERVER_CERTIFICATE_UNUSABLE`, the old certificates stay in use."""
+        """Read the certificate files now. If this raises `ServerCertificateUnusable`, the old certificates stay in use."""
         self._server.reload_certificates()
 
     def change_keys(self, sealing: Sealing) -> None:
@@ -140,11 +140,11 @@ def open_server(
 ) -> OpenedServer:
     """Open the store in the data directory of `settings`, or create a store there. `keys` are the keys of an encrypted store.
 
-    Raises `LISTENING_FAILED`, `SERVER_CERTIFICATE_UNUSABLE`, `SEVERAL_MEMBERS_WANTED`, and the errors of `open_runner`.
+    Raises `ListeningFailed`, `ServerCertificateUnusable`, `SeveralMembersWanted`, and the errors of `open_runner`.
     """
     directory = settings.data_directory
     if settings.joins_existing and not file_status.exists(directory / MEMBER):
-        raise errors.SEVERAL_MEMBERS_WANTED.error(
+        raise errors.SeveralMembersWanted(
             f"`{directory}` contains no data, but --initial-cluster-state is `existing`",
             where="--initial-cluster-state",
             why="`existing` means that a new member joins a running cluster, which `backstay serve` cannot do",
@@ -183,10 +183,10 @@ def open_view(
 ) -> OpenedServer:
     """Serve a backup read-only: `read` returns its state and its file.
 
-    `contents` makes the file for clients that request a snapshot. `require_unchanged` raises `SOURCE_CHANGED` if another process
+    `contents` makes the file for clients that request a snapshot. `require_unchanged` raises `SourceChanged` if another process
     has changed the file. This error stops the server.
 
-    Raises `LISTENING_FAILED`, `SERVER_CERTIFICATE_UNUSABLE`, and the errors of `read`.
+    Raises `ListeningFailed`, `ServerCertificateUnusable`, and the errors of `read`.
     """
     addresses = Addresses(settings)
     try:
@@ -260,7 +260,7 @@ def _tokens(settings: ServerSettings, clock: Clock) -> TokenProvider:
             **lifetime,
         )
     except (ValueError, OSError) as problem:
-        raise errors.SETTING_INVALID.error(
+        raise errors.SettingInvalid(
             "the setting `auth-token` is invalid", where="--auth-token", why=str(problem)
         ) from problem
 

@@ -77,7 +77,7 @@ class StoreServer:
         return self.frontend.ports
 
     async def start(self) -> None:
-        """Listen, and begin to serve, on the running event loop. Raises `LISTENING_FAILED`."""
+        """Listen, and begin to serve, on the running event loop. Raises `ListeningFailed`."""
         try:
             await self.frontend.start(self._http.connection)
         except BaseException:
@@ -87,7 +87,7 @@ class StoreServer:
         _log.info("serving over the %s transport", name, extra=fields(reason=reason) if reason else None)
 
     async def wait(self) -> None:
-        """Wait until the server is stopped. Raises `JOURNAL_STOPPED` or `STORE_DEFECT` if the store has failed."""
+        """Wait until the server is stopped. Raises `JournalStopped` or `StoreDefect` if the store has failed."""
         await self.frontend.wait()
 
     async def stop(self, grace_seconds: float) -> None:
@@ -104,7 +104,7 @@ class StoreServer:
     def reload_certificates(self) -> None:
         """Read the certificate files now, instead of at the next handshake.
 
-        If this raises `SERVER_CERTIFICATE_UNUSABLE`, the old certificates stay in use.
+        If this raises `ServerCertificateUnusable`, the old certificates stay in use.
         """
         self.frontend.reload_certificates()
 

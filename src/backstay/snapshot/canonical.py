@@ -121,7 +121,7 @@ class SnapshotFile:
     def finish(self, built: CanonicalFile, where: Path, *, is_scratch: bool = False) -> bytes:
         """Write the meta pages, read the file back to check it, and append its SHA-256. Returns the SHA-256.
 
-        A scratch file need not survive a power cut. Raises `POINT_UNPROVEN` if the file differs from what was built.
+        A scratch file need not survive a power cut. Raises `PointUnproven` if the file differs from what was built.
         """
         with self.complete(built, where, is_scratch=is_scratch) as read_back:
             sha256 = read_back.sha256()
@@ -173,13 +173,13 @@ class ReadBack(Closing):
         self._result = self._thread.submit(self._digests.finish)
 
     def sha256(self) -> bytes:
-        """Wait for the SHA-256 of the file. Raises `POINT_UNPROVEN` if the file differs from what was built."""
+        """Wait for the SHA-256 of the file. Raises `PointUnproven` if the file differs from what was built."""
         assert self._result is not None
         for read in self._reads:
             read.result()
         whole, promised = self._result.result()
         if promised.hex() != self._expected:
-            raise errors.POINT_UNPROVEN.error(
+            raise errors.PointUnproven(
                 f"the data in `{self._where}` differs from what backstay wrote there",
                 where=self._where,
                 next_step="check the disk and the memory of this machine, and restore on another machine",

@@ -75,7 +75,7 @@ class BackgroundDigest:
 def hash_kv_of(store: OpenedStore, at: Revision, rule: HashRule = CURRENT_RULE) -> HashKV:
     """HashKV of `store` at revision `at` (0 = current), by `rule`.
 
-    Raises `REVISION_FUTURE`, `REVISION_COMPACTED`, and `FormatError` at the first damage.
+    Raises `RevisionFuture`, `RevisionCompacted`, and `FormatError` at the first damage.
     """
     compact_revision = store.compact_revision
     if at < 0:

@@ -35,7 +35,7 @@ _PIECE_BYTES = 1 << 20
 def view_state(store: OpenedStore, at: Revision | None = None) -> StoreState:
     """The state of `store`, at revision `at` of its history (None: the newest). Keep `store` open: the state reads its files.
 
-    Raises `REVISION_FUTURE`, `REVISION_COMPACTED`, and `FormatError` for damage.
+    Raises `RevisionFuture`, `RevisionCompacted`, and `FormatError` for damage.
     """
     check_revision(store, at)
     try:
@@ -60,14 +60,14 @@ def view_state(store: OpenedStore, at: Revision | None = None) -> StoreState:
 
 
 def check_revision(store: OpenedStore, at: Revision | None) -> None:
-    """Raise `REVISION_FUTURE` or `REVISION_COMPACTED` unless `store` still has everything that existed at `at`."""
+    """Raise `RevisionFuture` or `RevisionCompacted` unless `store` still has everything that existed at `at`."""
     if at is None:
         return
     what, where = f"revision {at} is not in `{shown(store.path)}`", shown(store.path)
     if at > store.revision:
-        raise errors.REVISION_FUTURE.error(what, where=where, why=f"the newest revision is {store.revision}")
+        raise errors.RevisionFuture(what, where=where, why=f"the newest revision is {store.revision}")
     if at < store.compact_revision:
-        raise errors.REVISION_COMPACTED.error(what, where=where, why=compaction_text(store.compact_revision))
+        raise errors.RevisionCompacted(what, where=where, why=compaction_text(store.compact_revision))
 
 
 def _go_back(state: StoreState, store: OpenedStore, at: Revision) -> None:

@@ -11,7 +11,7 @@ from backstay.text.values import Revision
 
 
 def write_at_revision(store: OpenedStore, revision: int, target: Path, disk: Disk) -> None:
-    """Leases and users have no history, so they stay as they are. Raises `REVISION_COMPACTED`, `REVISION_FUTURE`."""
+    """Leases and users have no history, so they stay as they are. Raises `RevisionCompacted`, `RevisionFuture`."""
     end = (check_revision(Revision(revision), store.revision, store.compact_revision) + 1).to_bytes(8, "big")
     records = takewhile(lambda element: element[0] < end, store.elements(1))
     page_size = store.database.page_size

@@ -31,7 +31,7 @@ class BucketFile:
     def download(self, directory: Path, progress: Progress, *, length: int | None = None) -> Path:
         """Write the file, or its first `length` bytes, to a path below `directory` that only this user can read.
 
-        Raises `TARGET_FULL`, `SOURCE_CHANGED`, and the errors of storages.
+        Raises `TargetFull`, `SourceChanged`, and the errors of storages.
         """
         path = path_of(self.address, directory)
         size = self.blob.size if length is None else min(length, self.blob.size)
@@ -47,7 +47,7 @@ class BucketFile:
                     LocalDisk().write(file.fileno(), [chunk])
                     progress.advance(len(chunk))
                 if file.tell() != size:
-                    raise errors.SOURCE_CHANGED.error(
+                    raise errors.SourceChanged(
                         f"`{self.address}` was changed while it was downloaded", where=self.address
                     )
             os.utime(path, (self.blob.modified.timestamp(),) * 2)

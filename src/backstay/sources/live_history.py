@@ -47,7 +47,7 @@ def records(
 ) -> Iterator[Record]:
     """The records of the range from `since` up to `revision`, in order. Sub revisions are numbered from 0, as etcd returns none.
 
-    Keys that `seek` skips may be missing. Raises `REVISION_COMPACTED` if the history is compacted while it is read.
+    Keys that `seek` skips may be missing. Raises `RevisionCompacted` if the history is compacted while it is read.
     """
     first = Revision(1) if compact_revision == NO_COMPACTION else Revision(compact_revision + 1)
     if compact_revision != NO_COMPACTION and since <= compact_revision:
@@ -64,7 +64,7 @@ def records(
                     return
                 silences += 1
                 if silences == _MOST_SILENCES:
-                    raise errors.STREAM_BROKEN.error(
+                    raise errors.StreamBroken(
                         "etcd has stopped sending its history",
                         next_step="if this is a proxy, name a member with --endpoints",
                     )
@@ -92,7 +92,7 @@ def follow(
 ) -> Iterator[Record]:
     """Yield the records of the range after revision `after`, as they are written. Stops after `seconds`; None means never.
 
-    Raises `REVISION_COMPACTED` if the next record is already compacted.
+    Raises `RevisionCompacted` if the next record is already compacted.
     """
     sub, last = 0, 0
     with client.watch(key, range_end=range_end, start_revision=Revision(after + 1), fragment=True) as watcher:

@@ -37,14 +37,14 @@ def open_direct(
     """
     if text == LIVE:
         if connect is None:
-            raise errors.SOURCE_UNKNOWN.error(
+            raise errors.SourceUnknown(
                 "this command cannot read from a running etcd (`live`)",
                 where=text,
                 next_step="specify a snapshot file or a data directory",
             )
         return LiveSource(connect(), in_part=in_part)
     if "://" in text:
-        raise errors.SOURCE_UNKNOWN.error(
+        raise errors.SourceUnknown(
             f"`{text}` is an address, not a file or directory",
             where=text,
             next_step=f"to read from this etcd, write `{LIVE}` instead of the address, "

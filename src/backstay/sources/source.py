@@ -44,8 +44,8 @@ class Counts(NamedTuple):
 class Source(Protocol):
     """A source of keys. Use it in a `with` block.
 
-    Every revision argument accepts `NEWEST`. For revisions that the source does not have, the methods raise `REVISION_COMPACTED` or
-    `REVISION_FUTURE`. A damaged file raises `FormatError` when the damaged part is read.
+    Every revision argument accepts `NEWEST`. For revisions that the source does not have, the methods raise `RevisionCompacted` or
+    `RevisionFuture`. A damaged file raises `FormatError` when the damaged part is read.
     """
 
     def describe(self) -> str:
@@ -110,7 +110,7 @@ class Source(Protocol):
         ...
 
     def require_unchanged(self) -> None:
-        """Raise `SOURCE_CHANGED` if the source is a file that has been changed since it was opened.
+        """Raise `SourceChanged` if the source is a file that has been changed since it was opened.
 
         Call it before you publish a result that was made from the source.
         """

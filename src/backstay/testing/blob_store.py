@@ -118,8 +118,8 @@ def _a_range_returns_exactly_that_part(store: BlobStore) -> None:
 
 def _an_existing_object_is_not_overwritten(store: BlobStore) -> None:
     store.put("taken", b"first")
-    refuses(errors.BLOB_EXISTS, lambda: store.put("taken", b"second"))
-    refuses(errors.BLOB_EXISTS, lambda: store.put("taken", stream_of(b"third")))
+    refuses(errors.BlobExists, lambda: store.put("taken", b"second"))
+    refuses(errors.BlobExists, lambda: store.put("taken", stream_of(b"third")))
     require(b"".join(store.get("taken")) == b"first", "the first content stays")
 
 
@@ -144,7 +144,8 @@ def _only_one_of_several_writers_creates_an_object(store: BlobStore) -> None:
     losers = set(outcomes) - set(winners)
     require(len(winners) == 1, f"one writer wins, here: {sorted(outcomes)}")
     require(
-        losers <= {errors.BLOB_EXISTS.code, errors.STORAGE_BUSY.code}, f"the others get BLOB_EXISTS: {sorted(losers)}"
+        losers <= {errors.BlobExists.kind.code, errors.StorageBusy.kind.code},
+        f"the others get BLOB_EXISTS: {sorted(losers)}",
     )
     require(b"".join(store.get("race")).decode() == winners[0], "the store has the winner's content")
 
@@ -169,7 +170,7 @@ def _a_failed_stream_leaves_no_object(store: BlobStore) -> None:
             store.put("broken", breaking(), create_only=create_only)
             raise AssertionError("put must raise the exception of the stream that it reads")
         except Broken:
-            refuses(errors.BLOB_NOT_FOUND, lambda: store.stat("broken"))
+            refuses(errors.BlobNotFound, lambda: store.stat("broken"))
             require(not store.list(), "nothing is listed")
     store.put("kept", b"old")
     try:
@@ -185,13 +186,13 @@ def _content(store: BlobStore, name: str, offset: int = 0, length: int | None = 
 
 def _a_missing_object_is_reported_as_missing(store: BlobStore) -> None:
     for name in ("missing", "folder/missing"):
-        refuses(errors.BLOB_NOT_FOUND, partial(store.stat, name))
-        refuses(errors.BLOB_NOT_FOUND, partial(_content, store, name))
-        refuses(errors.BLOB_NOT_FOUND, partial(_content, store, name, offset=3, length=2))
-        refuses(errors.BLOB_NOT_FOUND, partial(_content, store, name, length=0))
+        refuses(errors.BlobNotFound, partial(store.stat, name))
+        refuses(errors.BlobNotFound, partial(_content, store, name))
+        refuses(errors.BlobNotFound, partial(_content, store, name, offset=3, length=2))
+        refuses(errors.BlobNotFound, partial(_content, store, name, length=0))
     store.put("folder/there", b"x")
-    refuses(errors.BLOB_NOT_FOUND, lambda: store.stat("folder"))
-    refuses(errors.BLOB_NOT_FOUND, lambda: list(store.get("folder")))
+    refuses(errors.BlobNotFound, lambda: store.stat("folder"))
+    refuses(errors.BlobNotFound, lambda: list(store.get("folder")))
 
 
 def _deleting_a_missing_object_succeeds(store: BlobStore) -> None:
@@ -201,7 +202,7 @@ def _deleting_a_missing_object_succeeds(store: BlobStore) -> None:
     store.delete("folder/gone")
     store.delete("never/was")
     store.delete("folder")
-    refuses(errors.BLOB_NOT_FOUND, lambda: store.stat("folder/gone"))
+    refuses(errors.BlobNotFound, lambda: store.stat("folder/gone"))
     require([blob.name for blob in store.list()] == ["folder/stays"], "the other blob stays")
     store.put("folder/gone", b"again")
     require(b"".join(store.get("folder/gone")) == b"again", "the name is free again")
@@ -222,10 +223,10 @@ def _a_listing_is_complete_and_sorted(store: BlobStore) -> None:
 
 def _an_invalid_name_is_refused(store: BlobStore) -> None:
     for name in INVALID_NAMES:
-        refuses(errors.BLOB_NAME_INVALID, partial(store.put, name, b"x"))
-        refuses(errors.BLOB_NAME_INVALID, partial(_content, store, name))
-        refuses(errors.BLOB_NAME_INVALID, partial(store.stat, name))
-        refuses(errors.BLOB_NAME_INVALID, partial(store.delete, name))
+        refuses(errors.BlobNameInvalid, partial(store.put, name, b"x"))
+        refuses(errors.BlobNameInvalid, partial(_content, store, name))
+        refuses(errors.BlobNameInvalid, partial(store.stat, name))
+        refuses(errors.BlobNameInvalid, partial(store.delete, name))
     longest = "/".join(["x" * LONGEST_PART] * 2 + ["y" * (LONGEST_NAME - 2 * LONGEST_PART - 2)])
     store.put(longest, b"x")
     require([blob.name for blob in store.list()] == [longest], "a name of the greatest length is valid")
@@ -248,19 +249,20 @@ def _a_locked_object_is_kept_until_its_date(store: BlobStore) -> None:
         store.lock("locked", until)
     except errors.BackstayError as problem:
         require(
-            problem.kind is errors.LOCK_UNSUPPORTED, f"a store that cannot lock raises LOCK_UNSUPPORTED, not {problem}"
+            isinstance(problem, errors.LockUnsupported),
+            f"a store that cannot lock raises LOCK_UNSUPPORTED, not {problem}",
         )
         require(store.features().locks is not Answer.YES, "a store that declares locks must support them")
-        refuses(errors.LOCK_UNSUPPORTED, lambda: store.locked_until("locked"))
+        refuses(errors.LockUnsupported, lambda: store.locked_until("locked"))
         store.delete("locked")
         return
     require(store.features().locks is not Answer.NO, "a store that supports locks must not declare that it has none")
     require(store.locked_until("locked") == until, "the store returns the date of a lock")
     store.lock("locked", now + timedelta(seconds=1))
     require(store.locked_until("locked") == until, "a lock is never made shorter")
-    refuses(errors.BLOB_LOCKED, lambda: store.delete("locked"))
+    refuses(errors.BlobLocked, lambda: store.delete("locked"))
     require(read_all(store, "locked", limit_bytes=10) == b"1", "the object still exists")
-    refuses(errors.BLOB_NOT_FOUND, lambda: store.lock("nothing", until))
+    refuses(errors.BlobNotFound, lambda: store.lock("nothing", until))
 
     def delete() -> bool:
         with contextlib.suppress(errors.BackstayError):
@@ -306,14 +308,16 @@ def require(kept: bool, promise: str) -> None:
         raise AssertionError(promise)
 
 
-def refuses(kind: errors.ErrorKind, call: Callable[[], object]) -> None:
-    """The call must raise an error of `kind`."""
+def refuses(expected: type[errors.BackstayError], call: Callable[[], object]) -> None:
+    """The call must raise `expected`."""
     try:
         answer = call()
     except errors.BackstayError as error:
-        require(error.kind is kind, f"the store must raise {kind.code}, not {error.kind.code} ({error})")
+        require(
+            isinstance(error, expected), f"the store must raise {expected.kind.code}, not {error.kind.code} ({error})"
+        )
         return
-    raise AssertionError(f"the store must raise {kind.code}, not return {answer!r}")
+    raise AssertionError(f"the store must raise {expected.kind.code}, not return {answer!r}")
 
 
 def large_content() -> bytes:

@@ -111,7 +111,7 @@ class Etcd:
     def start(self) -> Etcd:
         """Start, and return when clients get answers. A store that ran before keeps its port and data.
 
-        Raises `STORE_NOT_STARTED` if the child does not start. On a thread, raises the error of the server itself.
+        Raises `StoreNotStarted` if the child does not start. On a thread, raises the error of the server itself.
         """
         if self.running:
             return self

@@ -116,9 +116,7 @@ class ChildServing:
             if ended is not None
             else f"the store was not ready within {seconds:.0f} s"
         )
-        raise errors.STORE_NOT_STARTED.error(
-            "the store did not start", where=str(self._log), why=f"{what}\n{self._said()}"
-        )
+        raise errors.StoreNotStarted("the store did not start", where=str(self._log), why=f"{what}\n{self._said()}")
 
     def _said(self) -> str:
         return "\n".join(self._log.read_text(errors="replace").splitlines()[-_LAST_LINES:])

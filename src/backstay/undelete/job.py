@@ -163,7 +163,7 @@ class RestoreJob:
                 self._restore.run(plan)
         except KeyboardInterrupt:
             way_back = advice("\nto undo what was replaced, run `{}`", self.undo_command) if self.undo_command else ""
-            raise errors.INTERRUPTED.error(
+            raise errors.Interrupted(
                 "the restore was interrupted",
                 why="some objects are not restored yet",
                 next_step=advice("run the same command again to restore the others{}", way_back),

@@ -26,7 +26,7 @@ from backstay.undelete.copy_search import Copy, copies_of
 from backstay.undelete.object_history import Period, has_gaps, report_omissions
 
 Versions = Callable[[Objects], Iterator[KubernetesObject]]
-"""The wanted versions in one state and its history. Raises `RESOURCE_UNKNOWN` if that state does not know their type."""
+"""The wanted versions in one state and its history. Raises `ResourceUnknown` if that state does not know their type."""
 
 
 class KeptObjects:
@@ -58,7 +58,7 @@ class KeptObjects:
         )
 
     def read(self) -> Iterator[KubernetesObject]:
-        """Each version once. Raises the errors of opening `source`, and `RESOURCE_UNKNOWN` if no state knows the type."""
+        """Each version once. Raises the errors of opening `source`, and `ResourceUnknown` if no state knows the type."""
         kube = self._kube
         first, *others = copies_of(self._source, kube.sources)
         with RecentHistory(sources_of_cluster(kube.sources, self._source), self._settings, kube.store_keys) as recent:

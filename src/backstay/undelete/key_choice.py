@@ -88,7 +88,7 @@ class KeyChoice:
         self._is_finished = True
 
     def choose(self) -> ChosenValues:
-        """Return the values. Raises `SOURCE_UNCLEAR` if a question is needed and nobody can answer, and `KEY_NOT_FOUND`."""
+        """Return the values. Raises `SourceUnclear` if a question is needed and nobody can answer, and `KeyNotFound`."""
         with ExitStack() as opened:
             search = self._search(opened)
             self._require_found(search)
@@ -162,7 +162,7 @@ class KeyChoice:
                 purpose = escaped(f"search older backups for {absent[0]}")
                 raise key_needed(self._saved.chosen.repository, self._saved.locked, purpose)
             self._report_unread()
-        raise errors.KEY_NOT_FOUND.error(
+        raise errors.KeyNotFound(
             f"neither {self._source} nor etcd's own history contains {absent[0]}, so nothing was written"
             if self._source != LIVE
             else f"etcd's own history does not contain {absent[0]}, so nothing was written",
@@ -274,7 +274,7 @@ class KeyChoice:
         self._check_omissions(search, saved, used)
 
     def _check_omissions(self, search: KeySearch, saved: SavedStretches, used: Sequence[KeyDeletion]) -> None:
-        """Report unreadable changes. Raises `SOURCE_UNCLEAR` rather than write values that are known to be outdated."""
+        """Report unreadable changes. Raises `SourceUnclear` rather than write values that are known to be outdated."""
         caller = self._caller
         unconfirmed = [one for one in used if one.item.key not in search.seen_in_etcd]
         if search.has_all_since_saved or not (unconfirmed or self._wanted.prefixes):

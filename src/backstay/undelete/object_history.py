@@ -40,7 +40,7 @@ from backstay.text.values import Revision
 from backstay.undelete.copy_search import copies_of
 
 FindKeys = Callable[[Objects], Sequence[bytes]]
-"""The keys that the object may have in a state. Raises `RESOURCE_UNKNOWN` if that state does not know its type."""
+"""The keys that the object may have in a state. Raises `ResourceUnknown` if that state does not know its type."""
 
 
 class KeptVersion(NamedTuple):

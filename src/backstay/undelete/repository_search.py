@@ -191,7 +191,7 @@ class StateSearch:
         return state
 
     def _unless_skipped(self, state: WholeState) -> None:
-        """Raise `KEY_UNAVAILABLE` if a skipped backup may have a better state."""
+        """Raise `KeyUnavailable` if a skipped backup may have a better state."""
         if self._skipped and self._skipped[-1].time > state.backup_time:
             raise key_needed(self._repository, self._skipped[-1], "read a later extra backup", at=state.at)
 

@@ -17,7 +17,7 @@ _NAMESPACE = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 @dataclass(frozen=True, kw_only=True)
 class RestoreRequest:
-    """The arguments and options of the command, under their names. Raises `USAGE` if they contradict each other."""
+    """The arguments and options of the command, under their names. Raises `Usage` if they contradict each other."""
 
     source: str
     words: tuple[str, ...]
@@ -41,30 +41,26 @@ class RestoreRequest:
         _ = self.labels
         for word in (part for argument in self.replace for part in parts_of(argument) or [argument]):
             if not word.partition("/")[2]:
-                raise errors.USAGE.error(
+                raise errors.Usage(
                     f"{word!r} does not have the form TYPE/NAME",
                     where="--replace",
                     next_step="name each object that may be deleted; --dry-run without --replace prints the command",
                 )
         is_copy = self.to_namespace is not None
         if self.prune and (self.into_other_cluster or is_copy or self.missing_in is not None):
-            raise errors.USAGE.error(
-                "--prune cannot be combined with --into-other-cluster, --to-namespace or --missing-in"
-            )
+            raise errors.Usage("--prune cannot be combined with --into-other-cluster, --to-namespace or --missing-in")
         if self.to_namespace is not None:
             self._check_copy(self.to_namespace)
         if self.with_volumes and (not self.into_other_cluster or is_copy):
-            raise errors.USAGE.error(
-                "--with-volumes needs --into-other-cluster, and cannot be combined with --to-namespace"
-            )
+            raise errors.Usage("--with-volumes needs --into-other-cluster, and cannot be combined with --to-namespace")
 
     def _check_copy(self, name: str) -> None:
         if self.missing_in is not None:
-            raise errors.USAGE.error("--to-namespace cannot be combined with --missing-in")
+            raise errors.Usage("--to-namespace cannot be combined with --missing-in")
         if not self.namespace or self.namespace == name:
-            raise errors.USAGE.error("--to-namespace needs -n with another namespace, which is copied")
+            raise errors.Usage("--to-namespace needs -n with another namespace, which is copied")
         if not _NAMESPACE.fullmatch(name):
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"{name!r} is not a valid name for a namespace",
                 where="--to-namespace",
                 next_step="use at most 63 lower-case letters, digits and hyphens",
@@ -75,7 +71,7 @@ class RestoreRequest:
         try:
             return read_label_selector(self.selector) if self.selector else None
         except errors.FormatError as problem:
-            raise errors.USAGE.error(problem.what, where="--selector", why=problem.why) from problem
+            raise errors.Usage(problem.what, where="--selector", why=problem.why) from problem
 
     @property
     def scope(self) -> Scope:

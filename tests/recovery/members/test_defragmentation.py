@@ -71,7 +71,7 @@ def test_a_member_that_takes_longer_than_the_client_waits_stops_the_round(
             )
     finally:
         process.send_signal(signal.SIGCONT)
-    assert stopped.value.kind is errors.DEFRAGMENT_UNFINISHED
+    assert isinstance(stopped.value, errors.DefragmentUnfinished)
     hosts.wait_ready()
     hosts.same_everywhere()
     others = [plane for plane in hosts if plane is not slow]

@@ -97,7 +97,7 @@ class SimulatedClock:
         self.reads += 1
         if self.is_so(SOURCE):
             self.sleep(10)
-            raise errors.ENDPOINT_UNREACHABLE.error("the cluster is down", where=SOURCE)
+            raise errors.EndpointUnreachable("the cluster is down", where=SOURCE)
         self.sleep(self.chance.uniform(5, 30))
         yield
 
@@ -113,7 +113,7 @@ class SimulatedClock:
             except errors.BackstayError as problem:
                 found[name] = problem
             if self.time - start > seconds:
-                found[name] = errors.COPY_LATE.error("too late", where=name)
+                found[name] = errors.CopyLate("too late", where=name)
                 self.time = start + seconds
             last = max(last, self.time)
         self.time = last
@@ -151,10 +151,10 @@ class SimulatedCopy:
         """Reach it."""
         if self.world.is_so(self.name):
             self.world.sleep(5)
-            raise errors.STORAGE_UNREACHABLE.error("it is down", where=self.name)
+            raise errors.StorageUnreachable("it is down", where=self.name)
         if self.world.is_so(self.name, HANGING):
             self.world.sleep(1000)
-            raise errors.STORAGE_UNREACHABLE.error("it never answered", where=self.name)
+            raise errors.StorageUnreachable("it never answered", where=self.name)
         yield self
 
     def newest(self, now: datetime) -> datetime | None:
@@ -166,10 +166,10 @@ class SimulatedCopy:
         """One point more."""
         read = self.world.time
         if self.world.is_so(self.name, FULL):
-            raise errors.STORAGE_FULL.error("it is full", where=self.name)
+            raise errors.StorageFull("it is full", where=self.name)
         self.world.sleep(3600 if self.world.is_so(self.name, SLOW) else self.world.chance.uniform(1, 20))
         if self.world.time > self.world.waited_until:
-            raise errors.COPY_LATE.error("too late", where=self.name)
+            raise errors.CopyLate("too late", where=self.name)
         self._numbers += 1
         self.points.append(StoredBackup(self._numbers, taken, read, self.world.true(self.world.time)))
         return Stored(str(self._numbers), 1000)

@@ -190,7 +190,7 @@ class Installation(UnitRunner):
         self.note(said)
         self._printed = (str(said),)
         if status:
-            raise errors.HOST_REFUSED.error(f"`systemctl start {unit}` failed")
+            raise errors.HostRefused(f"`systemctl start {unit}` failed")
 
     def note(self, said: Mapping[str, Any]) -> None:
         """Add the report of a run to the history."""
@@ -317,7 +317,7 @@ class Installation(UnitRunner):
     def _unless_full(self, put: Callable[..., int]) -> Callable[..., int]:
         def put_if_room(store: LocalStore, name: str, *rest: Any, **options: Any) -> int:
             if self.is_full and name.startswith((object_names.RUNS, object_names.KEYS)):
-                raise errors.STORAGE_FULL.error(f"cannot write `{name}`", where=store.location)
+                raise errors.StorageFull(f"cannot write `{name}`", where=store.location)
             return put(store, name, *rest, **options)
 
         return put_if_room

@@ -46,12 +46,12 @@ class OutageStore(MemoryStore):
 
     def _reach(self) -> None:
         if self._world.is_so(self._name, DOWN):
-            raise errors.STORAGE_UNREACHABLE.error("it is down", where=self._name)
+            raise errors.StorageUnreachable("it is down", where=self._name)
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         self._reach()
         if self._world.is_so(self._name, FULL):
-            raise errors.STORAGE_FULL.error("it is full", where=self._name)
+            raise errors.StorageFull("it is full", where=self._name)
         return super().put(name, content, create_only=create_only)
 
     def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
@@ -127,7 +127,7 @@ class SimulatedDeployment:
     def read(self) -> Iterator[ReadCluster]:
         """What etcd would have streamed."""
         if self.world.is_so("source"):
-            raise errors.ENDPOINT_UNREACHABLE.error("it is down", where="source")
+            raise errors.EndpointUnreachable("it is down", where="source")
         for number in range(5):
             self.cluster.put(f"key-{self.world.chance.randrange(40)}".encode(), f"{self.world.time}-{number}".encode())
         place = self.directory / f"reading-{self.world.time:.0f}"

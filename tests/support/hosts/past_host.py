@@ -145,7 +145,7 @@ class Host(ProtectedHost):
 
     def offered(self) -> list[int]:
         """The revision that `recover` takes, or those of the commands with which it asks."""
-        if self.run("recover", "--plan", "--yes") != errors.SOURCE_UNCLEAR.exit_status:
+        if self.run("recover", "--plan", "--yes") != errors.SourceUnclear.kind.exit_status:
             return [self.plan()["revision_before"]]
         commands = re.findall(r"`sudo backstay recover (--from [^`]+)`", self.err)
         return sorted(self.plan(*shlex.split(options))["revision_before"] for options in commands)

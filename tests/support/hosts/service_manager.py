@@ -48,7 +48,7 @@ class Units:
     def start(self, unit: str) -> None:
         self.calls.append(f"start {unit}")
         if self._is_held:
-            raise errors.HOST_REFUSED.error("`systemctl start` failed", why="Assertion failed on job for etcd.service.")
+            raise errors.HostRefused("`systemctl start` failed", why="Assertion failed on job for etcd.service.")
         with (self._files.root / "etcd.log").open("ab") as log:
             self._process = subprocess.Popen(
                 [str(self._program), *self._words],
@@ -91,9 +91,7 @@ class ImpatientUnits(Units):
                     pass
             except TimeoutError as problem:
                 self.close()
-                raise errors.HOST_REFUSED.error(
-                    "`systemctl start` failed", why="start operation timed out"
-                ) from problem
+                raise errors.HostRefused("`systemctl start` failed", why="start operation timed out") from problem
             finally:
                 del os.environ["NOTIFY_SOCKET"]
                 os.unlink(place)

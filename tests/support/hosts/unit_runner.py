@@ -60,7 +60,7 @@ class UnitRunner(Systemd):
         )  # fmt: skip
         self._printed, self._status = tuple(done.stdout.splitlines()), done.returncode
         if str(done.returncode) not in ("0", settings["SuccessExitStatus"]):
-            raise errors.HOST_REFUSED.error(f"`systemctl start {unit}` failed", why="the control process exited")
+            raise errors.HostRefused(f"`systemctl start {unit}` failed", why="the control process exited")
 
     def variables(self, unit: str) -> dict[str, str]:
         """The variables in the files that `unit` names."""

@@ -126,8 +126,10 @@ def backups(*files: tuple[timedelta, int, str]) -> Facts:
     return facts(backups=(BackupFacts(Path("/backup"), tuple(found), DISK),))
 
 
-def no_answer(kind: errors.ErrorKind = errors.ENDPOINT_UNREACHABLE) -> EndpointHealth:
-    return EndpointHealth(Endpoint.parse(URL), problem=kind.error("no answer", why="connection refused"))
+def no_answer(kind: errors.ErrorKind = errors.EndpointUnreachable.kind) -> EndpointHealth:
+    return EndpointHealth(
+        Endpoint.parse(URL), problem=errors.error_class(kind.code)("no answer", why="connection refused")
+    )
 
 
 def stored(**changes: object) -> Facts:
@@ -146,7 +148,7 @@ OWN = frozenset({"10.0.0.1"})
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 _TRUNCATED = SnapshotFile(Path("/backup/monday.db"), 10, NOW, TimeSource.FILE, NOW, Outcome.DAMAGED)
 
-_LOCKED = replace(_TRUNCATED, outcome=Outcome.UNREADABLE, error=errors.DECRYPTION_FAILED.error("no identity"))
+_LOCKED = replace(_TRUNCATED, outcome=Outcome.UNREADABLE, error=errors.DecryptionFailed("no identity"))
 
 FORBIDDEN = KubectlResult(
     "https://10.0.0.1:6443", denial='namespaces is forbidden: User "kubernetes-admin" cannot list', has_binding=False
@@ -208,9 +210,9 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     ),
     "member-unreachable": lambda: facts(live=live([health(), no_answer()])),
     "no-quorum": lambda: facts(
-        live=live([replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time")), no_answer()])
+        live=live([replace(health(), problem=errors.DeadlineExceeded("no answer in time")), no_answer()])
     ),
-    "member-slow": lambda: facts(live=live([replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time"))])),
+    "member-slow": lambda: facts(live=live([replace(health(), problem=errors.DeadlineExceeded("no answer in time"))])),
     "learner-not-started": lambda: facts(
         live=live([health()], (member(2), member(3, name="", is_learner=True, peer="https://b:2380")))
     ),
@@ -222,13 +224,13 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "authority-not-loaded": lambda: facts(
         installation=replace(INSTALLATION, paths={"trusted-ca-file": Path("/ca.crt")}),
         options=ConnectionOptions.of(INSTALLATION.client_urls, INSTALLATION.credentials),
-        live=live([no_answer(errors.ENDPOINT_TLS)]),
+        live=live([no_answer(errors.EndpointTls.kind)]),
         newer_files=(Path("/ca.crt"),),
     ),
     "packet-loss": lambda: facts(lost_connections={"cp3": 11}),
-    "credentials-refused": lambda: facts(live=live([no_answer(errors.ENDPOINT_TLS)])),
+    "credentials-refused": lambda: facts(live=live([no_answer(errors.EndpointTls.kind)])),
     "database-damaged": lambda: stored(findings=(DAMAGE,)),
-    "check-not-run": lambda: stored(problem=errors.SOURCE_UNREADABLE.error("may not be read")),
+    "check-not-run": lambda: stored(problem=errors.SourceUnreadable("may not be read")),
     "certificate-expired": lambda: certificate(not_after=NOW - DAY),
     "certificate-not-yet-valid": lambda: certificate(not_before=NOW + DAY),
     "certificate-expires-now": lambda: certificate(not_before=NOW - 359 * DAY, not_after=NOW + 6 * DAY),
@@ -371,7 +373,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "force-new-cluster": lambda: flags(**{"client-cert-auth": "true", "force-new-cluster": "true"}),
     "own-name-missing": lambda: replace(
         down(flags={"name": "b", "initial-cluster": "a=https://10.0.0.1:2380"}),
-        stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
+        stored=StoredFacts(Path("db"), None, problem=errors.SourceNotFound("there is none")),
     ),
     "v2-content": lambda: down(release="3.6.16", history=History(v2_keys=("/1",))),
     "v2-requests": lambda: down(release="3.6.16", history=History(v2_entry=12)),
@@ -396,10 +398,10 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "already-member": lambda: says("member 1f has already been bootstrapped"),
     "nobody-to-join": lambda: replace(
         says("cannot fetch cluster info from peer urls"),
-        stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
+        stored=StoredFacts(Path("db"), None, problem=errors.SourceNotFound("there is none")),
     ),
     "learner-waits": lambda: facts(
-        live=live([replace(health(is_learner=True), problem=errors.REQUEST_REFUSED.error("not supported for learner"))])
+        live=live([replace(health(is_learner=True), problem=errors.RequestRefused("not supported for learner"))])
     ),
     "ended-from-outside": lambda: down(log=log_of("/var/log/pods/etcd/0.log", (), killed=2)),
     "last-failure-solved": lambda: says("bind: cannot assign requested address", addresses=OWN, manifest=Path("etcd.yaml")),

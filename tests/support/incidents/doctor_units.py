@@ -14,7 +14,7 @@ from backstay.runtime.clock import SystemClock
 from tests.unit.doctor.healthy import facts
 
 UNIT = "etc/systemd/system/etcd.service"
-EMPTY = StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none"))
+EMPTY = StoredFacts(Path("db"), None, problem=errors.SourceNotFound("there is none"))
 
 
 def host(root: Path, **files: str) -> Facts:

@@ -93,7 +93,7 @@ def test_a_cache_that_cannot_be_used_is_in_nobodys_way(tmp_path: Path) -> None:
     assert read(cached(inner, tmp_path / "file"), "runs/a", 0, 7) == b"content"
     with pytest.raises(BackstayError) as raised:
         read(cached(inner, tmp_path), "runs/b", 0, 7)
-    assert raised.value.kind is errors.BLOB_NOT_FOUND
+    assert isinstance(raised.value, errors.BlobNotFound)
 
 
 def test_a_backup_is_read_from_the_cache_alone_which_holds_no_plaintext(tmp_path: Path) -> None:

@@ -14,6 +14,6 @@ def test_a_name_below_a_blob_is_refused_with_the_reason(tmp_path: Path) -> None:
     with pytest.raises(errors.BackstayError) as refused:
         store.put("a/b", b"2")
     assert (refused.value.kind, refused.value.why) == (
-        errors.BLOB_EXISTS,
+        errors.BlobExists.kind,
         "a folder in this name already exists as a file",
     )

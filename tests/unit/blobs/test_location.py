@@ -74,7 +74,7 @@ def test_a_location_is_understood(text: str, normal: str) -> None:
 def test_a_wrong_location_is_refused_with_the_reason(text: str, says: str) -> None:
     with pytest.raises(errors.BackstayError, match=says) as caught:
         open_store(text, {})
-    assert caught.value.kind is errors.LOCATION_INVALID
+    assert isinstance(caught.value, errors.LocationInvalid)
     assert "sesame" not in str(caught.value)
 
 
@@ -100,7 +100,7 @@ def test_an_address_from_a_browser_or_another_program_is_answered_with_its_locat
 def test_a_prefix_climbs_nowhere() -> None:
     with pytest.raises(errors.BackstayError) as caught:
         parse_location("s3://bucket/a/../b")
-    assert caught.value.kind is errors.BLOB_NAME_INVALID
+    assert isinstance(caught.value, errors.BlobNameInvalid)
 
 
 def test_each_scheme_has_its_driver(tmp_path: Path) -> None:
@@ -159,10 +159,10 @@ def test_azure_uses_the_settings_of_its_own_tools() -> None:
 @pytest.mark.parametrize(
     ("variable", "value", "kind"),
     [
-        ("AZURE_STORAGE_KEY", "no Base64: sesame", errors.STORAGE_DENIED),
-        ("AZURE_STORAGE_CONNECTION_STRING", "sesame", errors.LOCATION_INVALID),
-        ("AZURE_STORAGE_CONNECTION_STRING", "AccountName=other;AccountKey=sesame", errors.LOCATION_INVALID),
-        ("AZURE_STORAGE_CONNECTION_STRING", "BlobEndpoint=http://azure.example/name", errors.LOCATION_INVALID),
+        ("AZURE_STORAGE_KEY", "no Base64: sesame", errors.StorageDenied.kind),
+        ("AZURE_STORAGE_CONNECTION_STRING", "sesame", errors.LocationInvalid.kind),
+        ("AZURE_STORAGE_CONNECTION_STRING", "AccountName=other;AccountKey=sesame", errors.LocationInvalid.kind),
+        ("AZURE_STORAGE_CONNECTION_STRING", "BlobEndpoint=http://azure.example/name", errors.LocationInvalid.kind),
     ],
 )
 def test_wrong_secrets_of_azure_are_refused_and_not_repeated(variable: str, value: str, kind: errors.ErrorKind) -> None:
@@ -186,7 +186,7 @@ def test_google_uses_the_settings_of_its_own_tools(tmp_path: Path) -> None:
     for file in (login, tmp_path / "absent.json"):
         with pytest.raises(errors.BackstayError) as caught:
             open_store("gs://bucket", {"GOOGLE_APPLICATION_CREDENTIALS": str(file)})
-        assert caught.value.kind is errors.STORAGE_DENIED
+        assert isinstance(caught.value, errors.StorageDenied)
         assert "sesame" not in str(caught.value)
 
 
@@ -194,7 +194,7 @@ def test_half_an_access_key_is_refused() -> None:
     for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
         with pytest.raises(errors.BackstayError, match="is set, but") as caught:
             open_store("s3://bucket", {name: "sesame"})
-        assert caught.value.kind is errors.STORAGE_DENIED
+        assert isinstance(caught.value, errors.StorageDenied)
         assert "sesame" not in str(caught.value)
 
 
@@ -218,7 +218,7 @@ def test_the_command_for_a_missing_package_fits_the_installation(
     monkeypatch.setattr("importlib.util.find_spec", lambda name: None if receipt == "without-pip" else object())
     with pytest.raises(errors.BackstayError) as raised:
         open_store("sftp://nas.invalid/etcd", {})
-    assert raised.value.kind is errors.STORAGE_DRIVER_MISSING
+    assert isinstance(raised.value, errors.StorageDriverMissing)
     source = Path(location.__file__).parents[2]
     assert command.format(root=tmp_path, python=sys.executable, source=source) in raised.value.next_step
 

@@ -80,7 +80,7 @@ def test_a_server_without_object_lock_is_detected_with_one_request(bucket: tuple
         for _ in range(2):
             with pytest.raises(BackstayError) as raised:
                 locks.lock("name", TOMORROW)
-            assert raised.value.kind is errors.LOCK_UNSUPPORTED
+            assert isinstance(raised.value, errors.LockUnsupported)
         assert locks.refusal() is not None
     assert server.asked == ["GET object-lock="]
 
@@ -89,7 +89,7 @@ def test_missing_permission_to_query_locks_is_reported() -> None:
     with Server((403, code("AccessDenied")), (403, code("AccessDenied"))).locks() as locks:
         with pytest.raises(BackstayError) as raised:
             locks.lock("name", TOMORROW)
-        assert raised.value.kind is errors.STORAGE_DENIED
+        assert isinstance(raised.value, errors.StorageDenied)
 
 
 @pytest.mark.parametrize("answer", [(503, code("SlowDown")), (500, code("InternalError"))])
@@ -99,17 +99,17 @@ def test_a_busy_server_is_asked_again_and_one_that_is_not_reached_is_not(answer:
         for _ in range(2):
             with pytest.raises(BackstayError) as raised:
                 locks.refusal()
-            assert raised.value.kind is errors.STORAGE_BUSY
+            assert isinstance(raised.value, errors.StorageBusy)
     assert len(server.asked) == 2
     (port,) = free_ports(1)
     refusal = locks_at(f"http://127.0.0.1:{port}").refusal()
     assert refusal is not None
-    assert refusal.kind is errors.LOCK_UNSUPPORTED
+    assert isinstance(refusal, errors.LockUnsupported)
 
 
 def test_nothing_is_put_where_the_answer_for_one_object_speaks_of_no_lock() -> None:
     server = Server((200, ENABLED), (200, b"the content of the object"))
     with server.locks() as locks, pytest.raises(BackstayError) as raised:
         locks.lock("name", TOMORROW)
-    assert raised.value.kind is errors.LOCK_UNSUPPORTED
+    assert isinstance(raised.value, errors.LockUnsupported)
     assert not [each for each in server.asked if each.startswith("PUT")]

@@ -124,7 +124,7 @@ def test_virtual_hosts_put_the_bucket_into_the_host_and_never_the_prefix_into_it
 
 def test_a_number_has_no_virtual_hosts() -> None:
     error = refused(lambda: open_store("s3://bkt/pre?endpoint=http://127.0.0.1:9&path-style=no", KEYS))
-    assert error.kind is errors.LOCATION_INVALID
+    assert isinstance(error, errors.LocationInvalid)
     assert "path-style=no" in error.why
 
 
@@ -133,7 +133,7 @@ def test_a_self_signed_certificate_is_trusted_if_it_is_specified(tmp_path: Path,
     certificate, key = self_made(tmp_path, signs=signs)
     with S3StandIn(certificate=certificate, key=key) as server:
         error = refused(lambda: open_store(server.location(), KEYS).put("name", b"content"))
-        assert error.kind is errors.STORAGE_CERTIFICATE
+        assert isinstance(error, errors.StorageCertificate)
         assert "ca=" in error.next_step
         for location, environment in (
             (server.location(f"ca={certificate}"), KEYS),
@@ -209,7 +209,7 @@ def test_a_server_without_conditions_is_used_and_said_to_be_for_one_writer() -> 
     with S3StandIn(no_conditions) as server:
         store = open_store(server.location(), KEYS)
         store.put("name", b"first")
-        assert refused(lambda: store.put("name", b"second")).kind is errors.BLOB_EXISTS
+        assert refused(lambda: store.put("name", b"second")).kind is errors.BlobExists.kind
         assert read_all(store, "name", limit_bytes=100) == b"first"
         probed = probe(store, SystemClock(), random.Random(1))
         assert probed.features.create_refuses_existing is Answer.NO
@@ -222,7 +222,7 @@ def test_a_server_without_checksums_leads_to_the_needed_setting() -> None:
 
     with S3StandIn(no_checksums) as server:
         error = refused(lambda: open_store(server.location(), KEYS).put("name", b"content"))
-        assert (error.kind, "checksum=none" in error.next_step) == (errors.STORAGE_UNSUPPORTED, True)
+        assert (error.kind, "checksum=none" in error.next_step) == (errors.StorageUnsupported.kind, True)
         store = open_store(server.location("checksum=none"), KEYS)
         store.put("name", b"content")
         assert read_all(store, "name", limit_bytes=100) == b"content"
@@ -231,16 +231,16 @@ def test_a_server_without_checksums_leads_to_the_needed_setting() -> None:
 @pytest.mark.parametrize(
     ("status", "code", "kind", "helps"),
     [
-        (403, "AccessDenied", errors.STORAGE_DENIED, "allow this key"),
-        (403, "SignatureDoesNotMatch", errors.STORAGE_DENIED, "AWS_SECRET_ACCESS_KEY"),
-        (403, "InvalidAccessKeyId", errors.STORAGE_DENIED, "AWS_ACCESS_KEY_ID"),
-        (403, "RequestTimeTooSkewed", errors.STORAGE_DENIED, "clock"),
-        (400, "AuthorizationHeaderMalformed", errors.STORAGE_FAILED, "region="),
-        (301, "PermanentRedirect", errors.STORAGE_FAILED, "region="),
-        (404, "NoSuchBucket", errors.STORAGE_ABSENT, "create the"),
-        (409, "OperationAborted", errors.STORAGE_BUSY, "later"),
-        (409, "", errors.STORAGE_BUSY, "later"),
-        (412, "", errors.BLOB_EXISTS, "another name"),
+        (403, "AccessDenied", errors.StorageDenied.kind, "allow this key"),
+        (403, "SignatureDoesNotMatch", errors.StorageDenied.kind, "AWS_SECRET_ACCESS_KEY"),
+        (403, "InvalidAccessKeyId", errors.StorageDenied.kind, "AWS_ACCESS_KEY_ID"),
+        (403, "RequestTimeTooSkewed", errors.StorageDenied.kind, "clock"),
+        (400, "AuthorizationHeaderMalformed", errors.StorageFailed.kind, "region="),
+        (301, "PermanentRedirect", errors.StorageFailed.kind, "region="),
+        (404, "NoSuchBucket", errors.StorageAbsent.kind, "create the"),
+        (409, "OperationAborted", errors.StorageBusy.kind, "later"),
+        (409, "", errors.StorageBusy.kind, "later"),
+        (412, "", errors.BlobExists.kind, "another name"),
     ],
 )
 def test_a_refusal_names_the_layer_and_what_to_change(status: int, code: str, kind: ErrorKind, helps: str) -> None:
@@ -253,7 +253,7 @@ def test_a_refused_connection_is_distinguished_from_an_unknown_host() -> None:
     (port,) = free_ports(1)
     for endpoint, says in ((f"http://127.0.0.1:{port}", "nothing listens"), ("https://no-such-name.invalid", "name")):
         error = refused(lambda endpoint=endpoint: open_store(f"s3://b?endpoint={endpoint}", KEYS).put("name", b""))
-        assert (error.kind, says in error.why) == (errors.STORAGE_UNREACHABLE, True), error
+        assert (error.kind, says in error.why) == (errors.StorageUnreachable.kind, True), error
 
 
 def test_objects_of_other_programs_hide_no_backup() -> None:
@@ -286,7 +286,7 @@ def test_the_role_of_a_pod_or_machine_opens_a_bucket_and_asks_for_its_locks(tmp_
             store.put("name", b"content", create_only=False)
             assert (
                 refused(lambda store=store: store.lock("name", dates.datetime.now(dates.UTC))).kind
-                is errors.LOCK_UNSUPPORTED
+                is errors.LockUnsupported.kind
             )
     assert agent.asked[0][2]["authorization"] == "of-the-pod"
     assert all("Credential=ROLE/" in headers["authorization"] for _, _, headers in server.asked)
@@ -315,7 +315,7 @@ def test_without_a_key_and_without_a_role_the_error_says_so() -> None:
     with S3StandIn(always(404)) as agent, S3StandIn() as server:
         environment = machine_at(agent)
         error = refused(lambda: open_store(server.location(), environment).put("name", b"content"))
-    assert (error.kind, "no role" in error.why) == (errors.STORAGE_DENIED, True), error
+    assert (error.kind, "no role" in error.why) == (errors.StorageDenied.kind, True), error
 
 
 @pytest.mark.slow

@@ -27,43 +27,43 @@ def refused(service: ServiceCodes, status: int, answer: str) -> BackstayError:
 @pytest.mark.parametrize(
     ("service", "status", "code", "message", "kind", "helps"),
     [
-        (S3, 403, "AccessDenied", "S3 API Requests must be made to API port.", errors.STORAGE_DENIED, "web console"),
+        (S3, 403, "AccessDenied", "S3 API Requests must be made to API port.", errors.StorageDenied.kind, "web console"),
         (S3, 403, "AccessDenied", "S3 API Request made to Console port. S3 Requests should be sent to API port.",
-         errors.STORAGE_DENIED, "web console"),
+         errors.StorageDenied.kind, "web console"),
         (S3, 403, "AccessDenied", "User: x is not authorized to perform: s3:PutObject on resource: &quot;a&quot; because no "
-         "identity-based policy allows the s3:PutObject action", errors.STORAGE_DENIED, "permission `s3:PutObject`"),
+         "identity-based policy allows the s3:PutObject action", errors.StorageDenied.kind, "permission `s3:PutObject`"),
         (S3, 403, "AccessDenied", "User: x is not authorized to perform: s3:PutObject on resource: &quot;a&quot; with an explicit "
-         "deny in a resource-based policy", errors.STORAGE_DENIED, "`Deny`"),
+         "deny in a resource-based policy", errors.StorageDenied.kind, "`Deny`"),
         (S3, 403, "AccessDenied", "User: x is not authorized to perform: kms:GenerateDataKey on this resource",
-         errors.STORAGE_DENIED, "KMS key"),
-        (S3, 403, "AccessDenied", "Access Denied.", errors.STORAGE_DENIED, "allow this key"),
-        (S3, 403, "AccessDenied", "Cannot upload files, storage cap exceeded.", errors.STORAGE_FULL, "quota"),
+         errors.StorageDenied.kind, "KMS key"),
+        (S3, 403, "AccessDenied", "Access Denied.", errors.StorageDenied.kind, "allow this key"),
+        (S3, 403, "AccessDenied", "Cannot upload files, storage cap exceeded.", errors.StorageFull.kind, "quota"),
         (S3, 403, "AccessDenied", "Cannot download file, download bandwidth or transaction (Class B) cap exceeded.",
-         errors.STORAGE_DENIED, "tomorrow"),
-        (S3, 403, "InvalidObjectState", "The operation is not valid for the object's storage class", errors.STORAGE_ARCHIVED,
+         errors.StorageDenied.kind, "tomorrow"),
+        (S3, 403, "InvalidObjectState", "The operation is not valid for the object's storage class", errors.StorageArchived.kind,
          "lifecycle rules"),
-        (AZURE, 409, "BlobArchived", "This operation is not permitted on an archived blob.", errors.STORAGE_ARCHIVED,
+        (AZURE, 409, "BlobArchived", "This operation is not permitted on an archived blob.", errors.StorageArchived.kind,
          "lifecycle rules"),
-        (S3, 400, "XMinioAdminBucketQuotaExceeded", "Bucket quota exceeded", errors.STORAGE_FULL, "quota"),
-        (S3, 403, "InvalidAccessKeyId", "Malformed Access Key Id", errors.STORAGE_DENIED, "applicationKey"),
-        (S3, 403, "SecondLevelDomainForbidden", "Please use virtual hosted style", errors.STORAGE_DENIED, "path-style=no"),
-        (S3, 403, "PathStyleDomainForbidden", "must be addressed using COS virtual-styled domain.", errors.STORAGE_DENIED,
+        (S3, 400, "XMinioAdminBucketQuotaExceeded", "Bucket quota exceeded", errors.StorageFull.kind, "quota"),
+        (S3, 403, "InvalidAccessKeyId", "Malformed Access Key Id", errors.StorageDenied.kind, "applicationKey"),
+        (S3, 403, "SecondLevelDomainForbidden", "Please use virtual hosted style", errors.StorageDenied.kind, "path-style=no"),
+        (S3, 403, "PathStyleDomainForbidden", "must be addressed using COS virtual-styled domain.", errors.StorageDenied.kind,
          "path-style=no"),
-        (S3, 400, "AuthorizationHeaderMalformed", "the region 'us-east-1' is wrong; expecting 'eu-west-1'", errors.STORAGE_FAILED,
-         "`region=eu-west-1`"),
+        (S3, 400, "AuthorizationHeaderMalformed", "the region 'us-east-1' is wrong; expecting 'eu-west-1'",
+         errors.StorageFailed.kind, "`region=eu-west-1`"),
         (S3, 400, "InvalidRegionName", "The region name 'cn-north-1' is not valid. Must be one of: wnam, enam, auto",
-         errors.STORAGE_FAILED, "`region=auto`"),
+         errors.StorageFailed.kind, "`region=auto`"),
         (S3, 400, "InvalidRequest", "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object",
-         errors.STORAGE_FAILED, "remove `checksum=none`"),
-        (AWS, 403, "InvalidAccessKeyId", "The AWS Access Key Id you provided does not exist in our records.", errors.STORAGE_DENIED,
-         "`endpoint=https://HOST`"),
-        (AWS, 404, "NoSuchBucket", "The specified bucket does not exist", errors.STORAGE_ABSENT, "`endpoint=https://HOST`"),
+         errors.StorageFailed.kind, "remove `checksum=none`"),
+        (AWS, 403, "InvalidAccessKeyId", "The AWS Access Key Id you provided does not exist in our records.",
+         errors.StorageDenied.kind, "`endpoint=https://HOST`"),
+        (AWS, 404, "NoSuchBucket", "The specified bucket does not exist", errors.StorageAbsent.kind, "`endpoint=https://HOST`"),
         (AZURE, 403, "AuthorizationPermissionMismatch", "not authorized to perform this operation using this permission.",
-         errors.STORAGE_DENIED, "Storage Blob Data Contributor"),
-        (AZURE, 403, "AuthorizationFailure", "This request is not authorized to perform this operation.", errors.STORAGE_DENIED,
+         errors.StorageDenied.kind, "Storage Blob Data Contributor"),
+        (AZURE, 403, "AuthorizationFailure", "This request is not authorized to perform this operation.", errors.StorageDenied.kind,
          "firewall"),
         (GCS, 403, "AccessDenied", "No.</Message><Details>x@y.iam.gserviceaccount.com does not have storage.objects.create "
-         "access to the Google Cloud Storage object.</Details><Message>", errors.STORAGE_DENIED, "`storage.objects.create`"),
+         "access to the Google Cloud Storage object.</Details><Message>", errors.StorageDenied.kind, "`storage.objects.create`"),
     ],
 )  # fmt: skip
 def test_the_next_step_is_about_the_cause_that_the_server_names(
@@ -89,7 +89,7 @@ def test_plain_http_to_a_server_with_tls_is_named() -> None:
 def test_a_connection_that_fails_names_the_proxy_the_region_or_the_firewall(debug: str, why: str, helps: str) -> None:
     text = f"Error performing PUT https://bkt.s3.eu-1.amazonaws.com/a in 1ms - HTTP error: error sending request\n\n{debug}"
     error = refusal(BaseError(text), S3, ASKED)
-    assert error.kind is errors.STORAGE_UNREACHABLE
+    assert isinstance(error, errors.StorageUnreachable)
     assert why in error.why
     assert helps in error.next_step
 

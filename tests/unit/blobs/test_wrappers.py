@@ -28,7 +28,7 @@ def test_read_only_lets_reads_through_and_nothing_else() -> None:
     for call in (lambda: store.put("two", b"x"), lambda: store.delete("one")):
         with pytest.raises(errors.BackstayError) as caught:
             call()
-        assert caught.value.kind is errors.STORAGE_READ_ONLY
+        assert isinstance(caught.value, errors.StorageReadOnly)
     assert [blob.name for blob in inner.list()] == ["one"]
 
 
@@ -109,7 +109,7 @@ def test_object_lock_is_probed_in_a_remote_bucket(seconds: float) -> None:
         def delete(self, name: str) -> None:
             clock.elapsed += 2 * seconds
             if self.until > clock.now():
-                raise errors.BLOB_LOCKED.error("locked")
+                raise errors.BlobLocked("locked")
             super().delete(name)
 
     measured = probe(FarAway(), clock, random.Random(1))
@@ -134,7 +134,7 @@ def test_the_probe_reports_unusual_behaviour() -> None:
             return []
 
         def delete(self, name: str) -> None:
-            raise errors.STORAGE_DENIED.error("not yours to delete")
+            raise errors.StorageDenied("not yours to delete")
 
     measured = probe(Odd(), SystemClock(), random.Random(1))
     assert [finding.code for finding in measured.findings] == [

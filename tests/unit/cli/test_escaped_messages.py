@@ -25,7 +25,7 @@ def assert_harmless(text: str) -> None:
 @pytest.mark.parametrize("field", ["what", "where", "why", "next_step", "details"])
 @pytest.mark.parametrize("as_json", [False, True])
 def test_every_field_of_an_error_is_escaped(field: str, as_json: bool) -> None:
-    problem = errors.STORAGE_FAILED.error("failed")
+    problem = errors.StorageFailed("failed")
     setattr(problem, field, FORGED)
     text = render(problem, status=8, as_json=as_json, with_details=True)
     assert_harmless(text)

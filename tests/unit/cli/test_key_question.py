@@ -12,6 +12,6 @@ def test_the_error_before_the_question_cannot_control_the_terminal(
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr("backstay.cli.key_question._read_hidden", lambda: "")
 
-    with_typed_key(errors.KEY_UNAVAILABLE.error("no key opens \x1b[2Jnear"), {"identity": ()})
+    with_typed_key(errors.KeyUnavailable("no key opens \x1b[2Jnear"), {"identity": ()})
 
     assert capsys.readouterr().err == "no key opens \\x1b[2Jnear\n"

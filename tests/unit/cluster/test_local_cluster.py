@@ -42,17 +42,17 @@ def test_a_cluster_reads_back_as_it_was_written(tmp_path: Path) -> None:
     assert len(set(ports)) == 10
     assert cluster.environment()["ETCDCTL_KEY"].endswith("/pki/etcd/healthcheck-client.key")
     assert planned(tmp_path) == cluster, "what is there goes on"
-    assert refusal(tmp_path, member_count=3) is errors.CLUSTER_DIFFERS
+    assert refusal(tmp_path, member_count=3) is errors.ClusterDiffers.kind
 
 
 def test_wishes_that_cannot_be_fulfilled_are_refused(tmp_path: Path) -> None:
     for count in (0, 8, -1):
-        assert refusal(tmp_path, member_count=count) is errors.USAGE
+        assert refusal(tmp_path, member_count=count) is errors.Usage.kind
     for name in ("", "..", "a/b", "-a", "a" * 64, "ä"):
         if name:
-            assert refusal(tmp_path, name=name) is errors.USAGE
-    assert refusal(tmp_path, source=tmp_path / "nowhere") is errors.SOURCE_NOT_FOUND
-    assert refusal(tmp_path, user="root") is errors.USAGE
+            assert refusal(tmp_path, name=name) is errors.Usage.kind
+    assert refusal(tmp_path, source=tmp_path / "nowhere") is errors.SourceNotFound.kind
+    assert refusal(tmp_path, user="root") is errors.Usage.kind
 
 
 def test_an_invalid_description_is_refused_and_names_no_other_directory(tmp_path: Path) -> None:
@@ -71,7 +71,7 @@ def test_an_invalid_description_is_refused_and_names_no_other_directory(tmp_path
         (tmp_path / FILE_NAME).write_bytes(text)
         with pytest.raises(BackstayError) as refused:
             load_cluster(tmp_path)
-        assert refused.value.kind is errors.FORMAT_INVALID
+        assert isinstance(refused.value, errors.FormatInvalid)
 
 
 def test_a_note_means_one_process_and_no_later_one(tmp_path: Path) -> None:

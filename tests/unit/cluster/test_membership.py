@@ -28,7 +28,7 @@ def test_a_large_store_may_take_its_time(copies: bool) -> None:
     membership = Membership(client=None, clock=clock, where="here")  # type: ignore[arg-type]
 
     def promote() -> None:
-        raise errors.REQUEST_REFUSED.error("can only promote a learner member which is in sync with leader")
+        raise errors.RequestRefused("can only promote a learner member which is in sync with leader")
 
     def wait() -> None:
         membership.until(
@@ -53,7 +53,7 @@ def test_a_learner_that_somebody_has_removed_is_not_waited_for() -> None:
 
     client: Any = SimpleNamespace(cluster=SimpleNamespace(members=members))
     clock: Any = Clock()
-    membership = Membership(client, clock, "here", errors.MEMBERSHIP_STUCK)
+    membership = Membership(client, clock, "here", errors.MembershipStuck.kind)
     with pytest.raises(BackstayError) as refused:
         membership.promote(("https://10.0.0.2:2380",), "cp2")
-    assert refused.value.kind is errors.MEMBERSHIP_STUCK
+    assert isinstance(refused.value, errors.MembershipStuck)

@@ -18,7 +18,7 @@ def test_a_call_that_needs_quorum_is_retried_while_there_is_no_leader() -> None:
 
     def ask_at(elected: float) -> str:
         if clock.seconds < elected:
-            raise errors.CLUSTER_UNAVAILABLE.error("no leader")
+            raise errors.ClusterUnavailable("no leader")
         return "members"
 
     assert after_election(lambda: ask_at(2.0), clock) == "members"

@@ -68,6 +68,6 @@ ELLIPTIC = ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.PEM, P
 def test_an_unusable_identity_file_is_identified(text: str, what: str, next_step: str) -> None:
     with pytest.raises(BackstayError) as raised:
         read_age_identities([("key.txt", text)])
-    assert raised.value.kind is errors.IDENTITY_INVALID
+    assert isinstance(raised.value, errors.IdentityInvalid)
     assert what in raised.value.what
     assert next_step in raised.value.next_step

@@ -21,7 +21,7 @@ def test_a_token_that_no_header_can_hold_is_refused_and_never_shown() -> None:
     vault = VaultTransit("vault:http://127.0.0.1:9/transit/k", environment, SystemClock())
     with pytest.raises(BackstayError) as raised:
         vault.wrap(b"key", CONTEXT)
-    assert raised.value.kind is errors.KEY_SERVICE_FAILED
+    assert isinstance(raised.value, errors.KeyServiceFailed)
     assert TOKEN not in "".join(traceback.format_exception(raised.value))
 
 
@@ -29,4 +29,4 @@ def test_a_token_that_no_header_can_hold_is_refused_and_never_shown() -> None:
 def test_an_address_that_cannot_be_is_no_recipient(address: str) -> None:
     with pytest.raises(BackstayError) as raised:
         VaultTransit(f"vault:{address}/transit/k", {}, SystemClock())
-    assert raised.value.kind is errors.RECIPIENT_INVALID
+    assert isinstance(raised.value, errors.RecipientInvalid)

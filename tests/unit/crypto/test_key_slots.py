@@ -67,7 +67,7 @@ def test_identities_are_read_from_files_as_age_keygen_writes_them() -> None:
     assert read_identities(text, "it") == (AgeIdentity(SECRET),)
     with pytest.raises(BackstayError) as raised:
         read_identities(SECRET[:-1] + "Q", "it")
-    assert raised.value.kind is errors.IDENTITY_INVALID
+    assert isinstance(raised.value, errors.IdentityInvalid)
     assert "it:1" in str(raised.value)
     assert SECRET[20:-1] not in str(raised.value)
     with pytest.raises(BackstayError):
@@ -77,7 +77,7 @@ def test_identities_are_read_from_files_as_age_keygen_writes_them() -> None:
 def test_a_secret_given_as_a_recipient_is_not_shown() -> None:
     with pytest.raises(BackstayError) as raised:
         AgeRecipient(SECRET)
-    assert raised.value.kind is errors.RECIPIENT_INVALID
+    assert isinstance(raised.value, errors.RecipientInvalid)
     assert SECRET not in str(raised.value)
 
 

@@ -50,10 +50,10 @@ def test_an_invalid_object_is_distinguished_from_a_newer_format() -> None:
     assert decode_header(header, "it").kind is ObjectClass.BASE
     newer = [header[:at] + b"\x99" + header[at + 1 :] for at in (4, 5, 6)]  # format, class, suite
     for data, kind in (
-        (header[:-1], errors.OBJECT_DAMAGED),
-        (b"other" + header[5:], errors.OBJECT_DAMAGED),
-        (b"BSTX1" + header[5:], errors.OBJECT_DAMAGED),
-        *((each, errors.REPOSITORY_NEWER) for each in newer),
+        (header[:-1], errors.ObjectDamaged.kind),
+        (b"other" + header[5:], errors.ObjectDamaged.kind),
+        (b"BSTX1" + header[5:], errors.ObjectDamaged.kind),
+        *((each, errors.RepositoryNewer.kind) for each in newer),
     ):
         with pytest.raises(BackstayError) as raised:
             decode_header(data, "it")
@@ -80,7 +80,7 @@ def test_a_frame_opens_only_in_its_place(key: EpochKey | None) -> None:
     for number, sealed, is_last in ((1, frame, False), (0, frame, True), (0, frame[:-1], False), (0, b"", False)):
         with pytest.raises(BackstayError) as raised:
             reader.open(number, sealed, is_last=is_last)
-        assert raised.value.kind is errors.OBJECT_DAMAGED
+        assert isinstance(raised.value, errors.ObjectDamaged)
 
 
 def test_another_key_class_or_repository_is_refused_by_the_commitment() -> None:
@@ -94,7 +94,7 @@ def test_another_key_class_or_repository_is_refused_by_the_commitment() -> None:
     ):
         with pytest.raises(BackstayError) as raised:
             SealReader(wrong, repository, key, "it")
-        assert raised.value.kind is errors.OBJECT_DAMAGED
+        assert isinstance(raised.value, errors.ObjectDamaged)
 
 
 def test_a_plaintext_object_is_refused_in_a_sealed_repository() -> None:
@@ -107,7 +107,7 @@ def test_a_newer_format_is_named() -> None:
     for data in (b"BSTY2" + bytes(91), bytes.fromhex(SEALED[:10] + "63" + SEALED[12:])):
         with pytest.raises(BackstayError) as raised:
             decode_header(data, "it")
-        assert raised.value.kind is errors.REPOSITORY_NEWER
+        assert isinstance(raised.value, errors.RepositoryNewer)
         assert "format" in str(raised.value) or "file type (99)" in str(raised.value)
 
 
@@ -124,7 +124,7 @@ def test_a_header_that_does_not_commit_to_the_key_is_refused(field: str) -> None
     changed = bytes((getattr(header, field)[0] ^ 1,)) + getattr(header, field)[1:]
     with pytest.raises(BackstayError) as raised:
         SealReader(header._replace(**{field: changed}), REPOSITORY, KEY, "it")
-    assert raised.value.kind is errors.OBJECT_DAMAGED
+    assert isinstance(raised.value, errors.ObjectDamaged)
 
 
 def test_an_unknown_suite_is_named() -> None:
@@ -132,7 +132,7 @@ def test_an_unknown_suite_is_named() -> None:
     data[6] = 7
     with pytest.raises(BackstayError) as raised:
         decode_header(bytes(data), "it")
-    assert raised.value.kind is errors.REPOSITORY_NEWER and "7" in raised.value.why
+    assert isinstance(raised.value, errors.RepositoryNewer) and "7" in raised.value.why
 
 
 def test_a_trailer_that_does_not_lead_to_the_last_frame_is_damage() -> None:
@@ -161,7 +161,7 @@ def test_a_trailer_that_does_not_lead_to_the_last_frame_is_damage() -> None:
     ):
         with pytest.raises(BackstayError) as raised:
             decode_trailer(wrong, its_size, "it")
-        assert raised.value.kind is errors.OBJECT_DAMAGED
+        assert isinstance(raised.value, errors.ObjectDamaged)
 
 
 @pytest.mark.parametrize("key", [KEY, None])

@@ -72,7 +72,7 @@ def test_a_key_in_a_comment_does_not_count() -> None:
 def test_a_mistyped_identity_says_what_is_wrong_and_shows_nothing(text: str, said: str) -> None:
     with pytest.raises(BackstayError) as raised:
         read_identities(text, "it")
-    assert raised.value.kind is errors.IDENTITY_INVALID
+    assert isinstance(raised.value, errors.IdentityInvalid)
     assert said in f"{raised.value} {raised.value.why}"
     assert IDENTITY.secret[20:40] not in str(raised.value)
 

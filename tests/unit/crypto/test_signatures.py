@@ -24,7 +24,7 @@ def test_no_byte_of_a_document_can_be_another() -> None:
             damaged[place] ^= mask
             with pytest.raises(BackstayError) as raised:
                 read_document(bytes(damaged), "it")
-            assert raised.value.kind in (errors.OBJECT_DAMAGED, errors.SIGNATURE_WRONG)
+            assert isinstance(raised.value, errors.ObjectDamaged | errors.SignatureWrong)
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def test_a_body_that_is_no_plain_object_is_refused_although_it_is_signed(body: b
     assert line.split(b'"signature"')[0] in good
     with pytest.raises(BackstayError) as raised:
         read_document(body + b"\n" + line + b"\n", "it")
-    assert raised.value.kind is errors.OBJECT_DAMAGED
+    assert isinstance(raised.value, errors.ObjectDamaged)
 
 
 def test_a_signing_key_goes_through_a_file_and_shows_nowhere() -> None:
@@ -52,5 +52,5 @@ def test_a_signing_key_goes_through_a_file_and_shows_nowhere() -> None:
     for wrong in ("", "x", KEY.as_text()[:-1], f"{KEY.as_text()}\n{KEY.as_text()}"):
         with pytest.raises(BackstayError) as raised:
             read_signing_key(wrong, "it")
-        assert raised.value.kind is errors.SIGNING_KEY_INVALID
+        assert isinstance(raised.value, errors.SigningKeyInvalid)
         assert KEY.seed.hex()[:-1] not in str(raised.value)

@@ -17,7 +17,7 @@ from backstay.telemetry import SilentReporter
 
 @pytest.mark.parametrize(
     ("problem", "alerts_at"),
-    [(errors.ENDPOINT_UNREACHABLE.error("down"), [120]), (errors.STORAGE_FULL.error("full"), [45, 120])],
+    [(errors.EndpointUnreachable("down"), [120]), (errors.StorageFull("full"), [45, 120])],
 )
 def test_only_a_restart_of_etcd_is_waited_for(
     tmp_path: Path, problem: errors.BackstayError, alerts_at: list[int]

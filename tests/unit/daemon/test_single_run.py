@@ -162,7 +162,7 @@ def test_a_run_that_is_killed_during_its_verdict_has_done_its_work(host: Host) -
 
 
 def test_a_verdict_that_fails_is_only_a_warning(host: Host) -> None:
-    host.fail_at(VERDICT, errors.STORAGE_UNREACHABLE.error("it is gone"))
+    host.fail_at(VERDICT, errors.StorageUnreachable("it is gone"))
     assert host.run() == 3
     assert host.has_backup
 
@@ -241,7 +241,7 @@ def test_a_maintainer_without_room_for_its_drill_warns_and_does_the_rest(
     host.run()
     capsys.readouterr()
     host.replace("backups.agent.maintainer.wants_rebuild", lambda *_: True)
-    host.replace("daemon.base_run._drill_with", lambda *_: mock.Mock(side_effect=errors.TARGET_FULL.error("no room")))
+    host.replace("daemon.base_run._drill_with", lambda *_: mock.Mock(side_effect=errors.TargetFull("no room")))
     assert host.run("--identity", host.root / "key") == errors.ExitStatus.WARNINGS
     assert "0 deleted, 0 B freed\n    no drill: no room" in capsys.readouterr().out
     assert host.problems(MAINTENANCE) == ["target-full"]

@@ -44,7 +44,7 @@ def empty(line: str, source: Path, **changes: object) -> Facts:
         listeners=(),
         live=None,
         installation=replace(INSTALLATION, sources=(source,), manifest=source),
-        stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
+        stored=StoredFacts(Path("db"), None, problem=errors.SourceNotFound("there is none")),
         log=parse_log("etcd.log", [line]),
     )
     return replace(given, **changes)  # type: ignore[arg-type]
@@ -76,7 +76,7 @@ def test_a_new_cluster_that_waits_for_itself_leads_to_the_setting(tmp_path: Path
 
 
 def test_the_first_member_names_the_new_one_that_took_its_quorum() -> None:
-    waits = replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time"))
+    waits = replace(health(), problem=errors.DeadlineExceeded("no answer in time"))
     grown = facts(
         live=live(
             [replace(waits, status=status(leader=MemberId(0)))],
@@ -122,9 +122,7 @@ def test_a_member_list_is_rebuilt_from_the_same_data_and_not_from_an_older_backu
 
 def test_a_member_whose_host_is_gone_can_be_replaced() -> None:
     other = replace(member(0x99, name="cp2", peer="https://10.0.0.2:2380"), client_urls=("https://10.0.0.2:2379",))
-    silent = EndpointHealth(
-        Endpoint.parse("https://10.0.0.2:2379"), problem=errors.ENDPOINT_UNREACHABLE.error("no answer")
-    )
+    silent = EndpointHealth(Endpoint.parse("https://10.0.0.2:2379"), problem=errors.EndpointUnreachable("no answer"))
     answer = found(facts(live=live([health(), silent], members=(member(2), other))))
     assert answer.cause == "member-unreachable"
     assert "replace a lost host with `sudo backstay recover --join URL`" in answer.decision

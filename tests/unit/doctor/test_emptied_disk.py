@@ -71,7 +71,7 @@ def test_a_bare_backup_is_known_by_the_authority_that_its_cluster_published(back
     [
         lambda: serving(revision=200, log=12),
         lambda: serving(revision=3000, log=3100),
-        lambda: live([replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time"))]),
+        lambda: live([replace(health(), problem=errors.DeadlineExceeded("no answer in time"))]),
     ],
     ids=["restored-from-an-older-backup", "ahead-of-the-backup", "without-a-majority"],
 )

@@ -81,7 +81,7 @@ READ = (
 """Of etcd's sources and of reports."""
 EMPTIED = facts(
     live=None,
-    stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
+    stored=StoredFacts(Path("db"), None, problem=errors.SourceNotFound("there is none")),
     lock=LockHolder(1),
     disk_error="/d: Structure needs cleaning",
     processes=(Process(7, "nginx", ("nginx",), 0),),

@@ -42,7 +42,7 @@ from tests.support.incidents.vital_signs import gained, lives, logged, watched
 from tests.unit.doctor.healthy import API_SERVER, FACTS, INSTALLATION, NOW, URL, api_server, facts, live, log_of, peer
 
 REFUSED = EndpointHealth(
-    Endpoint.parse(URL), problem=errors.ENDPOINT_UNREACHABLE.error("cannot connect", why="Connection refused")
+    Endpoint.parse(URL), problem=errors.EndpointUnreachable("cannot connect", why="Connection refused")
 )
 DOWN = facts(live=live([REFUSED]), processes=(API_SERVER,), listeners=())
 FROZEN_CAUSES = Path(__file__).with_name("causes.txt")

@@ -13,7 +13,7 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.certificates import sign_again, sign_authority_again
 from backstay.doctor.repairs.steps import Machine
 from backstay.durable import LocalDisk
-from backstay.errors import DEADLINE_EXCEEDED
+from backstay.errors import DeadlineExceeded
 from backstay.host import LocalHost, Process
 from backstay.runtime.clock import SystemClock
 from backstay.text.values import MemberId
@@ -126,7 +126,7 @@ def test_a_name_of_this_host_that_others_cannot_reach_is_shown(tmp_path: Path) -
 
 def test_a_member_that_has_lost_the_others_is_led_to_its_firewall() -> None:
     """The client port is open, so the other members answer doctor."""
-    alone = replace(health(), status=status(leader=MemberId(0)), problem=DEADLINE_EXCEEDED.error("no leader"))
+    alone = replace(health(), status=status(leader=MemberId(0)), problem=DeadlineExceeded("no leader"))
     blocked = log_of("log", (PROBER.format("dial tcp 10.0.0.2:2380: i/o timeout"),))
     firewall = Process(9, "firewalld", ("/usr/bin/python3", "/usr/sbin/firewalld"), 0)
     of = facts(

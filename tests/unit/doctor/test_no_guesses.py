@@ -52,7 +52,7 @@ def test_a_learner_that_has_never_started_is_the_cause() -> None:
 
 
 def test_a_slow_member_has_not_lost_its_quorum() -> None:
-    slow = replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time"))
+    slow = replace(health(), problem=errors.DeadlineExceeded("no answer in time"))
     assert said(facts(live=live([slow], (member(2),)))).cause != "quorum-lost"
 
 
@@ -70,7 +70,7 @@ def test_an_old_release_is_one_warning() -> None:
 def test_silence_does_not_prove_that_the_quorum_is_lost() -> None:
     silent = (peer("cp2", OTHER_URL), peer("cp3", "https://10.0.0.3:2379"))
     answer = said(
-        facts(live=live([replace(health(), status=None, problem=errors.DEADLINE_EXCEEDED.error("late"))]), peers=silent)
+        facts(live=live([replace(health(), status=None, problem=errors.DeadlineExceeded("late"))]), peers=silent)
     )
     assert answer.summary.startswith("This member may have no quorum")
     assert worst(answer.findings) is Severity.WARNING

@@ -66,6 +66,6 @@ def asked_in_vain(problem: BackstayError) -> Facts:
 
 
 def test_only_silence_proves_that_a_process_hangs() -> None:
-    assert "port-taken" in codes(asked_in_vain(errors.DEADLINE_EXCEEDED.error("no answer")))
-    for refusal in (errors.ENDPOINT_TLS, errors.AUTHENTICATION_FAILED, errors.CREDENTIALS_UNREADABLE):
-        assert "port-taken" not in codes(asked_in_vain(refusal.error("refused")))
+    assert "port-taken" in codes(asked_in_vain(errors.DeadlineExceeded("no answer")))
+    for refusal in (errors.EndpointTls.kind, errors.AuthenticationFailed.kind, errors.CredentialsUnreadable.kind):
+        assert "port-taken" not in codes(asked_in_vain(errors.error_class(refusal.code)("refused")))

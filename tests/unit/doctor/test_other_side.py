@@ -44,7 +44,7 @@ def test_a_missing_name_in_the_log_is_missing_on_the_other_host() -> None:
 
 
 def test_credentials_that_one_member_accepts_are_not_blamed_for_another() -> None:
-    refusing = EndpointHealth(Endpoint.parse(OTHER), problem=errors.ENDPOINT_TLS.error("certificate has expired"))
+    refusing = EndpointHealth(Endpoint.parse(OTHER), problem=errors.EndpointTls("certificate has expired"))
     assert said(facts(live=live([health(), refusing]))).next_command == THERE
     assert "backstay doctor" not in said(facts(live=live([refusing]))).next_command
 

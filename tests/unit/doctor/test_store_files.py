@@ -149,7 +149,7 @@ def test_concurrent_writes_of_a_running_etcd_are_not_damage(
         stored = store.of_directory(tmp_path / "data")
     assert not stored.is_damaged
     assert (stored.problem is None) is rests
-    assert rests or (stored.problem is not None and stored.problem.kind is errors.DIRECTORY_IN_USE)
+    assert rests or (stored.problem is not None and isinstance(stored.problem, errors.DirectoryInUse))
 
 
 @pytest.mark.parametrize(

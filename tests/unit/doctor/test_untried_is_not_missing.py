@@ -18,7 +18,7 @@ def joining(*, listed_name: str = "", state: str = "existing", processes: tuple[
     listed = (member(2, name=listed_name), member(3, name="cp2", peer="https://10.0.0.2:2380"))
     answer = Answer("cp2", OTHER_URL, False, 1, 900, 9000, listed)
     no_member = DIRECTORY_NO_MEMBER.at("/var/lib/etcd", "`member` does not exist")
-    stored = StoredFacts(Path("db"), None, (), (no_member,), problem=errors.SOURCE_NOT_FOUND.error("no database"))
+    stored = StoredFacts(Path("db"), None, (), (no_member,), problem=errors.SourceNotFound("no database"))
     of = down(
         flags={**INSTALLATION.flags, "initial-cluster-state": state},
         stored=stored,

@@ -123,7 +123,7 @@ def test_a_member_whose_host_has_founded_another_cluster_is_not_called_silent(
 
 
 def test_an_alarm_does_not_end_because_etcd_stops_answering() -> None:
-    silent = facts(live=live([replace(health(), status=None, problem=errors.DEADLINE_EXCEEDED.error("no answer"))]))
+    silent = facts(live=live([replace(health(), status=None, problem=errors.DeadlineExceeded("no answer"))]))
     told = alerts(lambda at: silent if at else TRIGGERS["alarm-nospace"](), range(0, 30, 5))
     assert {at: sorted(codes) for at, codes in told.items()} == {
         0: ["alarm-nospace"],
@@ -173,7 +173,7 @@ def fields_of(value: object, path: str = "") -> Iterable[tuple[str, object]]:
 
 def test_without_metrics_a_silent_member_is_pending_at_once_and_told_later() -> None:
     url = "https://10.0.0.3:2379"
-    silent = replace(health(url), status=None, problem=errors.DEADLINE_EXCEEDED.error("no answer"))
+    silent = replace(health(url), status=None, problem=errors.DeadlineExceeded("no answer"))
     world = facts(live=live([health(), silent], (member(2), replace(member(3, name="cp3"), client_urls=(url,)))))
     assert [finding.subject for finding in judge(world, WatchHistory(), HashHistory()).pending] == ["member cp3"]
     assert list(alerts(lambda at: world, range(0, 30, 5))) == [15]

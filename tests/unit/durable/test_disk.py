@@ -101,7 +101,7 @@ def test_a_target_that_exists_is_refused_before_anything_is_written(tmp_path: Pa
     begun = False
     with pytest.raises(BackstayError) as raised, durable_file(LocalDisk(), tmp_path / "f"):
         begun = True
-    assert raised.value.kind is errors.TARGET_EXISTS and not begun
+    assert isinstance(raised.value, errors.TargetExists) and not begun
 
 
 def test_a_disk_that_fails_to_give_a_file_its_name_is_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -113,7 +113,7 @@ def test_a_disk_that_fails_to_give_a_file_its_name_is_an_error(tmp_path: Path, m
     monkeypatch.setattr(os, "link", link)
     with pytest.raises(BackstayError) as raised:
         write_durable(LocalDisk(), tmp_path / "f", b"x")
-    assert raised.value.kind is errors.INPUT_OUTPUT and not os.listdir(tmp_path)
+    assert isinstance(raised.value, errors.InputOutput) and not os.listdir(tmp_path)
 
 
 def test_a_directory_that_cannot_be_read_gets_the_file_and_a_warning(

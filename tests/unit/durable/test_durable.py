@@ -131,14 +131,14 @@ def test_the_umask_changes_no_mode(tmp_path: Path, umask: int) -> None:
 
 @pytest.mark.parametrize("step", range(1, len(FILE_STEPS)))
 def test_a_failure_before_a_file_is_complete_leaves_nothing(tmp_path: Path, step: int) -> None:
-    with refused(errors.INPUT_OUTPUT):
+    with refused(errors.InputOutput.kind):
         write_sample(FailingDisk(step), tmp_path / "f")
     assert os.listdir(tmp_path) == []
 
 
 @pytest.mark.parametrize("step", range(1, len(DIRECTORY_STEPS)))
 def test_a_failure_before_a_directory_is_complete_leaves_nothing(tmp_path: Path, step: int) -> None:
-    with refused(errors.INPUT_OUTPUT):
+    with refused(errors.InputOutput.kind):
         fill_sample(FailingDisk(step), tmp_path / "d")
     assert os.listdir(tmp_path) == []
 
@@ -148,7 +148,7 @@ def test_a_failure_after_publishing_is_reported_and_the_target_is_complete(
     tmp_path: Path, act: Callable[[Disk, Path], None]
 ) -> None:
     last = len(FILE_STEPS if act is write_sample else DIRECTORY_STEPS)
-    with refused(errors.INPUT_OUTPUT):
+    with refused(errors.InputOutput.kind):
         act(FailingDisk(last), tmp_path / "x")
     assert os.listdir(tmp_path) == ["x"]
     assert (tmp_path / "x" if act is write_sample else tmp_path / "x" / "db").read_bytes() in (b"METAdata", b"data")
@@ -157,14 +157,14 @@ def test_a_failure_after_publishing_is_reported_and_the_target_is_complete(
 @pytest.mark.parametrize(
     ("number", "kind"),
     [
-        (errno.ENOSPC, errors.TARGET_FULL),
-        (errno.EDQUOT, errors.TARGET_FULL),
-        (errno.EACCES, errors.TARGET_UNWRITABLE),
-        (errno.EROFS, errors.TARGET_UNWRITABLE),
-        (errno.ENOENT, errors.TARGET_UNWRITABLE),
-        (errno.EEXIST, errors.TARGET_EXISTS),
-        (errno.ENOTEMPTY, errors.TARGET_EXISTS),
-        (errno.EIO, errors.INPUT_OUTPUT),
+        (errno.ENOSPC, errors.TargetFull.kind),
+        (errno.EDQUOT, errors.TargetFull.kind),
+        (errno.EACCES, errors.TargetUnwritable.kind),
+        (errno.EROFS, errors.TargetUnwritable.kind),
+        (errno.ENOENT, errors.TargetUnwritable.kind),
+        (errno.EEXIST, errors.TargetExists.kind),
+        (errno.ENOTEMPTY, errors.TargetExists.kind),
+        (errno.EIO, errors.InputOutput.kind),
     ],
 )
 def test_os_errors_map_to_declared_errors(tmp_path: Path, number: int, kind: ErrorKind) -> None:
@@ -185,14 +185,14 @@ def test_an_exception_of_the_caller_passes_and_leaves_nothing(tmp_path: Path) ->
 def test_a_file_never_overwrites_an_existing_one(tmp_path: Path, kind: str) -> None:
     final = tmp_path / "f"
     occupy(final, kind)
-    with refused(errors.TARGET_EXISTS):
+    with refused(errors.TargetExists.kind):
         write_durable(LocalDisk(), final, b"new")
     assert os.listdir(tmp_path) == ["f"]
 
 
 def test_a_file_that_appears_meanwhile_is_not_written_over(tmp_path: Path) -> None:
     final = tmp_path / "f"
-    with refused(errors.TARGET_EXISTS), durable_file(LocalDisk(), final) as file:
+    with refused(errors.TargetExists.kind), durable_file(LocalDisk(), final) as file:
         file.write([b"ours"])
         final.write_bytes(b"theirs")
     assert final.read_bytes() == b"theirs"
@@ -204,7 +204,7 @@ def test_a_directory_never_replaces_an_existing_one(tmp_path: Path, kind: str) -
     final = tmp_path / "d"
     occupy(final, kind)
     before = sorted(os.listdir(tmp_path))
-    with refused(errors.TARGET_EXISTS):
+    with refused(errors.TargetExists.kind):
         fill_sample(LocalDisk(), final)
     assert sorted(os.listdir(tmp_path)) == before
 
@@ -218,7 +218,7 @@ def test_an_empty_directory_is_taken(tmp_path: Path) -> None:
 def test_a_directory_that_fills_meanwhile_is_not_replaced(tmp_path: Path) -> None:
     final = tmp_path / "d"
     final.mkdir()
-    with refused(errors.TARGET_EXISTS), durable_directory(LocalDisk(), final) as directory:
+    with refused(errors.TargetExists.kind), durable_directory(LocalDisk(), final) as directory:
         write_durable(LocalDisk(), directory / "db", b"ours")
         (final / "theirs").write_bytes(b"")
     assert os.listdir(final) == ["theirs"]
@@ -228,7 +228,7 @@ def test_a_directory_that_fills_meanwhile_is_not_replaced(tmp_path: Path) -> Non
 def test_a_missing_parent_is_named(tmp_path: Path) -> None:
     with pytest.raises(BackstayError) as caught:
         write_durable(LocalDisk(), tmp_path / "absent" / "f", b"x")
-    assert caught.value.kind is errors.TARGET_UNWRITABLE
+    assert isinstance(caught.value, errors.TargetUnwritable)
     assert caught.value.where == str(tmp_path / "absent")
     assert "mkdir -p" in caught.value.next_step
 
@@ -249,7 +249,7 @@ def test_a_file_system_without_hard_links(tmp_path: Path, monkeypatch: pytest.Mo
     monkeypatch.setattr(os, "link", no_links)
     write_durable(LocalDisk(), tmp_path / "f", b"new")
     assert os.listdir(tmp_path) == ["f"]
-    with refused(errors.TARGET_EXISTS), durable_file(LocalDisk(), tmp_path / "g") as file:
+    with refused(errors.TargetExists.kind), durable_file(LocalDisk(), tmp_path / "g") as file:
         file.write([b"ours"])
         (tmp_path / "g").write_bytes(b"theirs")
     assert (tmp_path / "g").read_bytes() == b"theirs"
@@ -279,14 +279,14 @@ def test_the_space_check_accepts_an_exact_fit_and_refuses_one_more_byte(
     for needed, largest in ((2001, 1000), (2000, 1001)):
         with pytest.raises(BackstayError) as raised:
             require_room(tmp_path, needed, "it", largest_file_bytes=largest, count_free=lambda _: 2000)
-        assert raised.value.kind is errors.TARGET_FULL
+        assert isinstance(raised.value, errors.TargetFull)
 
 
 def test_parents_that_cannot_be_made_are_a_declared_error(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(BackstayError) as raised:
         make_parents(LocalDisk(), tmp_path / "file" / "folder" / "target")
-    assert raised.value.kind is errors.TARGET_UNWRITABLE
+    assert isinstance(raised.value, errors.TargetUnwritable)
 
 
 def test_a_write_beside_the_caller_has_ended_when_the_file_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -76,4 +76,4 @@ def test_a_share_whose_files_belong_to_the_mount_gets_the_file_and_one_warning(
 
 def test_an_address_in_place_of_a_file_must_be_downloaded_first() -> None:
     error = source_error(FileNotFoundError(errno.ENOENT, "no"), Path("s3://bucket/backup.db"))
-    assert (error.kind, "download" in error.next_step) == (errors.SOURCE_NOT_FOUND, True)
+    assert (error.kind, "download" in error.next_step) == (errors.SourceNotFound.kind, True)

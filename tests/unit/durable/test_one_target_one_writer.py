@@ -56,7 +56,7 @@ def test_the_second_concurrent_writer_of_a_file_is_refused(tmp_path: Path) -> No
         slow.write([b"slow, "])
         write_durable(DISK, final, b"quick")
         slow.write([b"and too late"])
-    assert caught.value.kind is errors.TARGET_EXISTS
+    assert isinstance(caught.value, errors.TargetExists)
     assert "another program" in caught.value.what
     assert final.read_bytes() == b"quick"
     assert os.listdir(tmp_path) == ["f"]
@@ -68,7 +68,7 @@ def test_the_second_concurrent_writer_of_a_directory_is_refused(tmp_path: Path) 
     with pytest.raises(BackstayError) as caught, durable_directory(DISK, final) as slow:
         write_durable(DISK, slow / "db", b"slow")
         fill(final, b"quick")
-    assert caught.value.kind is errors.TARGET_EXISTS
+    assert isinstance(caught.value, errors.TargetExists)
     assert (final / "db").read_bytes() == b"quick"
     assert os.listdir(tmp_path) == ["d"]
 
@@ -170,7 +170,7 @@ def test_room_that_leftovers_take_counts_as_free_unless_they_have_another_name(t
     os.link(left, tmp_path / "kept")
     with pytest.raises(BackstayError) as raised:
         require_room(tmp_path, size + 1, "it", count_free=lambda _: 1)
-    assert raised.value.kind is errors.TARGET_FULL
+    assert isinstance(raised.value, errors.TargetFull)
     assert require_room(tmp_path, size + 1, "it", count_free=lambda _: None) is None, "it is unknown"
 
 
@@ -193,7 +193,7 @@ def test_a_scratch_directory_is_private_and_plaintext_leftovers_are_removed_firs
     assert not os.listdir(tmp_path)
     with pytest.raises(BackstayError) as raised, scratch_directory(tmp_path / "absent"):
         pass
-    assert raised.value.kind is errors.TARGET_UNWRITABLE
+    assert isinstance(raised.value, errors.TargetUnwritable)
 
 
 def test_a_directory_removed_as_a_leftover_before_its_lock_is_created_again(tmp_path: Path) -> None:

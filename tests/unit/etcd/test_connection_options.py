@@ -37,7 +37,7 @@ def test_an_endpoint_is_read_as_etcdctl_reads_it(text: str, shown: str, target: 
 def test_an_invalid_endpoint_is_refused_with_a_valid_example(text: str) -> None:
     with pytest.raises(BackstayError) as caught:
         Endpoint.parse(text)
-    assert caught.value.kind is errors.USAGE
+    assert isinstance(caught.value, errors.Usage)
     example = caught.value.next_step.split("`")[1]
     assert str(Endpoint.parse(example)) == example
 
@@ -83,7 +83,7 @@ def test_secrets_do_not_show() -> None:
 def test_credentials_that_contradict_each_other_are_refused(given: dict[str, str]) -> None:
     with pytest.raises(BackstayError) as caught:
         Credentials(**given)
-    assert caught.value.kind is errors.USAGE
+    assert isinstance(caught.value, errors.Usage)
 
 
 def test_options_need_an_endpoint_and_time() -> None:

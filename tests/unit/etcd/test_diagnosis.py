@@ -68,7 +68,7 @@ def test_a_certificate_without_names_is_distinguished_from_one_with_wrong_names(
         options = ConnectionOptions.of([f"https://127.0.0.1:{port}"], Credentials(cacert=str(tmp_path / "server.pem")))
         with Client(options) as client, pytest.raises(BackstayError, match=words) as caught:
             client.maintenance.status()
-    assert caught.value.kind is errors.ENDPOINT_TLS
+    assert isinstance(caught.value, errors.EndpointTls)
 
 
 def test_an_expired_ca_is_not_renewed_like_a_certificate(tmp_path: Path) -> None:
@@ -90,4 +90,4 @@ def test_an_etcd_that_ends_during_the_handshake_is_not_blamed_on_a_certificate()
     with socket.create_server(("127.0.0.1", 0)) as listening:
         endpoint = Endpoint.parse(f"https://127.0.0.1:{listening.getsockname()[1]}")
     problem = explain(endpoint, Credentials(), NoGreeting("the connection was closed"), SetClock())
-    assert (problem.kind, problem.what) == (errors.ENDPOINT_UNREACHABLE, f"{endpoint} has stopped listening")
+    assert (problem.kind, problem.what) == (errors.EndpointUnreachable.kind, f"{endpoint} has stopped listening")

@@ -16,19 +16,19 @@ CODE = StatusCode
 @pytest.mark.parametrize(
     ("code", "text", "kind"),
     [
-        (CODE.OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted", errors.REVISION_COMPACTED),
-        (CODE.OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision", errors.REVISION_FUTURE),
-        (CODE.UNKNOWN, "mvcc: required revision has been compacted", errors.REVISION_COMPACTED),
-        (CODE.PERMISSION_DENIED, "etcdserver: permission denied", errors.PERMISSION_DENIED),
-        (CODE.UNAUTHENTICATED, "etcdserver: invalid auth token", errors.AUTHENTICATION_FAILED),
-        (CODE.INVALID_ARGUMENT, "etcdserver: user name is empty", errors.AUTHENTICATION_FAILED),
-        (CODE.UNAVAILABLE, "etcdserver: request timed out", errors.DEADLINE_EXCEEDED),
-        (CODE.UNAVAILABLE, "etcdserver: no leader", errors.CLUSTER_UNAVAILABLE),
-        (CODE.UNAVAILABLE, "Socket closed", errors.ENDPOINT_UNREACHABLE),
-        (CODE.DEADLINE_EXCEEDED, "Deadline Exceeded", errors.DEADLINE_EXCEEDED),
-        (CODE.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded", errors.REQUEST_REFUSED),
-        (CODE.DATA_LOSS, "etcdserver: corrupt cluster", errors.REQUEST_REFUSED),
-        (CODE.UNIMPLEMENTED, "", errors.REQUEST_REFUSED),
+        (CODE.OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted", errors.RevisionCompacted.kind),
+        (CODE.OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision", errors.RevisionFuture.kind),
+        (CODE.UNKNOWN, "mvcc: required revision has been compacted", errors.RevisionCompacted.kind),
+        (CODE.PERMISSION_DENIED, "etcdserver: permission denied", errors.PermissionDenied.kind),
+        (CODE.UNAUTHENTICATED, "etcdserver: invalid auth token", errors.AuthenticationFailed.kind),
+        (CODE.INVALID_ARGUMENT, "etcdserver: user name is empty", errors.AuthenticationFailed.kind),
+        (CODE.UNAVAILABLE, "etcdserver: request timed out", errors.DeadlineExceeded.kind),
+        (CODE.UNAVAILABLE, "etcdserver: no leader", errors.ClusterUnavailable.kind),
+        (CODE.UNAVAILABLE, "Socket closed", errors.EndpointUnreachable.kind),
+        (CODE.DEADLINE_EXCEEDED, "Deadline Exceeded", errors.DeadlineExceeded.kind),
+        (CODE.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded", errors.RequestRefused.kind),
+        (CODE.DATA_LOSS, "etcdserver: corrupt cluster", errors.RequestRefused.kind),
+        (CODE.UNIMPLEMENTED, "", errors.RequestRefused.kind),
     ],
 )
 def test_texts_and_codes_become_declared_errors(code: StatusCode, text: str, kind: ErrorKind) -> None:
@@ -36,7 +36,7 @@ def test_texts_and_codes_become_declared_errors(code: StatusCode, text: str, kin
     assert error.kind is kind
     assert error.where == "http://a:1"
     assert error.why == (text or code.name)
-    assert "KV/Range" in error.what or kind is errors.ENDPOINT_UNREACHABLE
+    assert "KV/Range" in error.what or kind is errors.EndpointUnreachable.kind
     assert error.next_step
 
 
@@ -49,26 +49,26 @@ def test_a_certificate_without_a_matching_user_leads_to_the_user_flags() -> None
 
 def test_a_handshake_that_failed_is_about_tls_only_where_tls_was_meant() -> None:
     text = "Ssl handshake failed: certificate verify failed"
-    assert translate_text(CODE.UNAVAILABLE, text, SECURE).kind is errors.ENDPOINT_TLS
-    assert translate_text(CODE.UNAVAILABLE, text, PLAIN).kind is errors.ENDPOINT_UNREACHABLE
+    assert translate_text(CODE.UNAVAILABLE, text, SECURE).kind is errors.EndpointTls.kind
+    assert translate_text(CODE.UNAVAILABLE, text, PLAIN).kind is errors.EndpointUnreachable.kind
 
 
 def test_several_endpoints_fail_as_one_error() -> None:
-    refused = [errors.ENDPOINT_UNREACHABLE.error("no connection", where=f"http://{name}:1") for name in "ab"]
+    refused = [errors.EndpointUnreachable("no connection", where=f"http://{name}:1") for name in "ab"]
     assert together(refused[:1]) is refused[0]
     alike = together(refused)
-    assert alike.kind is errors.ENDPOINT_UNREACHABLE
+    assert isinstance(alike, errors.EndpointUnreachable)
     assert alike.where == "http://a:1, http://b:1"
-    mixed = together([refused[0], errors.ENDPOINT_TLS.error("bad certificate", where="https://c:1")])
-    assert mixed.kind is errors.NO_HEALTHY_ENDPOINT
+    mixed = together([refused[0], errors.EndpointTls("bad certificate", where="https://c:1")])
+    assert isinstance(mixed, errors.NoHealthyEndpoint)
     assert "http://a:1" in mixed.why
     assert "https://c:1" in mixed.why
 
 
 def test_the_next_step_for_several_endpoints_names_all_of_them() -> None:
     def problem(name: str, step: str) -> errors.BackstayError:
-        return errors.ENDPOINT_TLS.error("it uses TLS", where=f"http://{name}:1", next_step=step)
+        return errors.EndpointTls("it uses TLS", where=f"http://{name}:1", next_step=step)
 
     alike = [problem(name, OtherScheme.of("write https://", [f"https://{name}:1"])) for name in "ab"]
     assert together(alike).next_step == "write https://: `--endpoints https://a:1,https://b:1`"
-    assert together([alike[0], problem("b", "renew it")]).next_step == errors.ENDPOINT_TLS.next_step
+    assert together([alike[0], problem("b", "renew it")]).next_step == errors.EndpointTls.kind.next_step

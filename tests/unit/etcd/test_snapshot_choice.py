@@ -22,12 +22,12 @@ def member(
         raft_index=applied, raft_term=2, raft_applied_index=applied, errors=(), is_learner=is_learner,
         storage_version="3.6.0", quota_bytes=0, downgrade_target="",
     )  # fmt: skip
-    problem = errors.DEADLINE_EXCEEDED.error("no answer", why=fault) if fault else None
+    problem = errors.DeadlineExceeded("no answer", why=fault) if fault else None
     return EndpointHealth(Endpoint("http", f"member-{number}"), status, alarms, problem)
 
 
 def silent(number: int) -> EndpointHealth:
-    problem = errors.ENDPOINT_UNREACHABLE.error("no connection", why="Connection refused")
+    problem = errors.EndpointUnreachable("no connection", why="Connection refused")
     return EndpointHealth(Endpoint("http", f"member-{number}"), None, (), problem)
 
 
@@ -72,9 +72,9 @@ def test_without_a_quorum_the_one_that_has_applied_most_is_taken_and_said_to_lag
 def test_when_none_fits_each_endpoint_says_why() -> None:
     with pytest.raises(BackstayError) as caught:
         choose_snapshot_member([silent(1), member(2, is_learner=True)])
-    assert caught.value.kind is errors.NO_HEALTHY_ENDPOINT
+    assert isinstance(caught.value, errors.NoHealthyEndpoint)
     assert "member-1:2379: Connection refused" in caught.value.why
     assert "member-2:2379: this member is a learner" in caught.value.why
     with pytest.raises(BackstayError) as alone:
         choose_snapshot_member([silent(1)])
-    assert alone.value.kind is errors.ENDPOINT_UNREACHABLE
+    assert isinstance(alone.value, errors.EndpointUnreachable)

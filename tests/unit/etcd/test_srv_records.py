@@ -70,5 +70,5 @@ def test_members_with_tls_come_first_in_the_order_of_their_records() -> None:
 def test_a_domain_without_records_is_named_with_what_was_asked_for() -> None:
     with pytest.raises(BackstayError) as caught:
         endpoints_in_dns("nowhere.test")
-    assert caught.value.kind is errors.ENDPOINTS_NOT_IN_DNS
+    assert isinstance(caught.value, errors.EndpointsNotInDns)
     assert "_etcd-client-ssl._tcp.nowhere.test" in caught.value.why

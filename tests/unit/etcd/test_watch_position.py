@@ -86,9 +86,9 @@ def test_a_compacted_start_says_from_where_there_is_history() -> None:
 @pytest.mark.parametrize(
     ("reason", "kind"),
     [
-        ("rpc error: code = PermissionDenied desc = etcdserver: permission denied", errors.PERMISSION_DENIED),
-        ("etcdserver: invalid auth token", errors.AUTHENTICATION_FAILED),
-        ("", errors.REQUEST_REFUSED),
+        ("rpc error: code = PermissionDenied desc = etcdserver: permission denied", errors.PermissionDenied.kind),
+        ("etcdserver: invalid auth token", errors.AuthenticationFailed.kind),
+        ("", errors.RequestRefused.kind),
     ],
 )
 def test_a_cancelled_watch_says_why(reason: str, kind: errors.ErrorKind) -> None:

@@ -80,7 +80,7 @@ class TestGoldenSnapshot:
         if compact not in answered:
             with pytest.raises(BackstayError) as caught:
                 hashkv.check_revision(compact, Revision(expected(version)["revision"]), compact, rule)
-            assert caught.value.kind is errors.REVISION_COMPACTED
+            assert isinstance(caught.value, errors.RevisionCompacted)
 
     def test_ranges_are_the_servers_at_every_revision(self, version: str) -> None:
         records = pages(version)

@@ -211,7 +211,7 @@ def test_a_configuration_that_the_api_server_refuses_is_refused(old: str, new: s
     assert old in CONFIGURATION
     with pytest.raises(errors.BackstayError) as caught:
         read_configuration(CONFIGURATION.replace(old, new, 1), "encryption.yaml")
-    assert caught.value.kind is errors.ENCRYPTION_CONFIG_INVALID
+    assert isinstance(caught.value, errors.EncryptionConfigInvalid)
     assert "encryption.yaml" in caught.value.where
     assert SECRET not in str(caught.value)
 

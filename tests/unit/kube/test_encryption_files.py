@@ -91,7 +91,7 @@ def test_files_that_the_api_server_refuses_are_refused_with_line_and_cause(name:
     path.write_text(PLAIN.replace(old, new, 1), encoding="utf-8")
     with pytest.raises(BackstayError) as raised:
         decryption_of(path)
-    assert raised.value.kind is errors.ENCRYPTION_CONFIG_INVALID
+    assert isinstance(raised.value, errors.EncryptionConfigInvalid)
     assert f"{path}:{line}" in raised.value.where
     assert cause in raised.value.why
     assert SECRET not in f"{raised.value} {raised.value.next_step}"

@@ -65,7 +65,9 @@ def test_a_provider_that_only_reads_may_not_be_the_first() -> None:
     old = f"aescbc: {{keys: [{{name: old, secret: {KEY}}}]}}"
     with pytest.raises(BackstayError, match="cannot be used") as caught:
         keys_from(configuration(old), "keys")
-    assert caught.value.kind is errors.ENCRYPTION_CONFIG_INVALID and "aesgcm or KMS v2" in str(caught.value.next_step)
+    assert isinstance(caught.value, errors.EncryptionConfigInvalid) and "aesgcm or KMS v2" in str(
+        caught.value.next_step
+    )
     assert len(keys_from(configuration(AESGCM, old), "keys").ciphers) == 2
 
 
@@ -101,7 +103,7 @@ def test_a_plugin_that_does_not_answer_is_named(tmp_path: Path) -> None:
     away = f"kms: {{apiVersion: v2, name: cloud, endpoint: 'unix://{tmp_path}/none', timeout: 1s}}"
     with pytest.raises(BackstayError) as caught:
         keys_from(configuration(away), "keys")
-    assert caught.value.kind is errors.KMS_PLUGIN_FAILED and str(tmp_path) in str(caught.value.where)
+    assert isinstance(caught.value, errors.KmsPluginFailed) and str(tmp_path) in str(caught.value.where)
 
 
 def test_a_plugin_that_is_back_is_reached_although_an_earlier_connection_failed(tmp_path: Path) -> None:

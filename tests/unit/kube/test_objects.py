@@ -108,14 +108,14 @@ def test_one_object_is_got_read_and_looked_up(objects: Objects) -> None:
     assert objects.look_up("wd/default/a").identity.kind == "Widget"
     with pytest.raises(errors.BackstayError) as caught:
         objects.look_up("/registry/services/default/nothing")
-    assert caught.value.kind is errors.OBJECT_NOT_FOUND
+    assert isinstance(caught.value, errors.ObjectNotFound)
     assert "/registry/services/specs/default/nothing" in caught.value.why
 
 
 def test_an_unknown_resource_gets_a_suggestion(objects: Objects) -> None:
     with pytest.raises(errors.BackstayError) as caught:
         objects.find("deploymnets")
-    assert caught.value.kind is errors.RESOURCE_UNKNOWN and "deployments" in caught.value.next_step
+    assert isinstance(caught.value, errors.ResourceUnknown) and "deployments" in caught.value.next_step
 
 
 def test_older_revisions_and_histories(objects: Objects) -> None:

@@ -78,9 +78,9 @@ def refused(found: Any, typed: str = "", gone: tuple[str, ...] = ()) -> Backstay
 
 LINE = "cp2 member=2 cluster=1 last=2,9 revision=10 hash=1 compacted=1 data=whole state=standing-by"
 GIVEN_UP = [
-    ({"running": (WAITING,)}, errors.MEMBERS_RUNNING),
-    ({"disagreeing": ("cp2",), "seen": (parse_survivor(LINE),)}, errors.DIRECTORY_OUTDONE),
-    ({"is_healthy": True, "why_healthy": "it answers"}, errors.CLUSTER_HEALTHY),
+    ({"running": (WAITING,)}, errors.MembersRunning.kind),
+    ({"disagreeing": ("cp2",), "seen": (parse_survivor(LINE),)}, errors.DirectoryOutdone.kind),
+    ({"is_healthy": True, "why_healthy": "it answers"}, errors.ClusterHealthy.kind),
 ]
 
 
@@ -107,7 +107,7 @@ def test_after_a_break_only_a_cluster_that_is_known_to_be_empty_needs_no_name(
 def test_a_host_that_is_called_gone_must_exist() -> None:
     """A slip in a name must not count as the loss of a host."""
     problem = refused(facts(), gone=("cp2", "cp33"))
-    assert problem.kind is errors.USAGE and "cp33" in problem.what and "cp2, cp3" in problem.why
+    assert isinstance(problem, errors.Usage) and "cp33" in problem.what and "cp2, cp3" in problem.why
 
 
 def test_a_snapshot_is_refused_while_a_host_has_newer_data() -> None:
@@ -121,7 +121,7 @@ def test_a_snapshot_is_refused_while_a_host_has_newer_data() -> None:
         if is_refused:
             problem = refused(found, gone=ALL_GONE)
             assert (
-                problem.kind is errors.DIRECTORY_OUTDONE
+                isinstance(problem, errors.DirectoryOutdone)
                 and "revision 11, and the snapshot only revision 10" in problem.why
             )
         else:
@@ -148,7 +148,7 @@ def test_only_an_id_that_the_cluster_has_never_had_is_that_of_a_founder(member: 
 def test_two_fresh_lines_without_a_target_host_are_not_called_old() -> None:
     votes = tuple(Vote(name, "", NOW - 60) for name in ALL_GONE)
     problem = refused(facts(votes=votes))
-    assert problem.kind is errors.MEMBERS_UNACCOUNTED
+    assert isinstance(problem, errors.MembersUnaccounted)
     assert "`--stand-by` was run on cp2 without --for" in problem.why
     assert "only valid for" not in problem.why
 
@@ -174,7 +174,7 @@ def test_members_that_serve_are_to_be_joined_unless_their_disks_were_emptied(
 ) -> None:
     found = facts(running=(WAITING, *(serving(SECOND, revision=each) for each in revisions)), source=source(1000))
     problem = refused(found, gone=ALL_GONE)
-    assert problem.kind is errors.CLUSTER_HEALTHY
+    assert isinstance(problem, errors.ClusterHealthy)
     assert ("--join" in problem.next_step) is not is_emptied
 
 
@@ -192,7 +192,7 @@ def test_the_typed_name_ends_only_the_cluster_of_this_member(lists: set[int], cl
 def test_a_host_that_voted_for_another_host_does_not_bootstrap() -> None:
     """That one may have founded the cluster with the vote."""
     found = facts(voter=Voter("cp1", NOW - 60, "cp2"), votes=(Vote("cp3", "cp1", NOW - 30),))
-    assert refused(found).kind is errors.HOST_BOUND
+    assert refused(found).kind is errors.HostBound.kind
     refuse_unasked(found, "", ("cp2",))
 
 
@@ -208,7 +208,7 @@ def test_a_host_that_voted_for_another_host_does_not_bootstrap() -> None:
 )
 def test_the_reason_why_a_vote_does_not_count_is_named(vote: Vote, fact: str, voted_at: int) -> None:
     problem = refused(facts(votes=(vote,), voter=Voter("cp1", voted_at)))
-    assert problem.kind is errors.MEMBERS_UNACCOUNTED
+    assert isinstance(problem, errors.MembersUnaccounted)
     assert fact in problem.why and "--for" not in problem.why
     assert ("--look" in problem.next_step) == (vote.at <= voted_at), "only this host's line can date a new vote later"
 
@@ -249,7 +249,7 @@ def test_among_members_with_equal_data_the_lowest_id_bootstraps(
         source=source(10, 3, 5, 7),
     )
     problem = refused(found, gone=gone)
-    assert problem.kind is errors.MEMBERS_UNACCOUNTED
+    assert isinstance(problem, errors.MembersUnaccounted)
     assert ("--for cp2" in problem.next_step) is founds
 
 
@@ -269,7 +269,7 @@ def test_a_directory_is_refused_while_a_host_has_a_longer_log_of_the_same_cluste
     found = facts(adopts_log=True, last_entry=EntryId(2, 9), seen=(other,), source=source(10, 7))
     assert wants_name(found) is is_better
     if is_better:
-        assert refused(found, gone=ALL_GONE).kind is errors.DIRECTORY_OUTDONE
+        assert refused(found, gone=ALL_GONE).kind is errors.DirectoryOutdone.kind
     else:
         refuse_unasked(found, "", ALL_GONE)
 
@@ -279,7 +279,7 @@ def test_a_longer_log_beside_a_damaged_database_counts_also_if_the_directory_is_
     seen = (replace(survivor(7, 10), data="damaged", revision=Revision(0)),)
     found = facts(adopts_log=True, last_entry=EntryId(2, 9), seen=seen, source=source(10, 7))
     found.choice.is_named = is_named
-    assert refused(found, gone=ALL_GONE).kind is errors.DIRECTORY_OUTDONE
+    assert refused(found, gone=ALL_GONE).kind is errors.DirectoryOutdone.kind
 
 
 def test_the_long_log_of_an_emptied_member_is_not_the_better_data() -> None:

@@ -93,7 +93,7 @@ def test_an_invalid_journal_is_named(plan: RecoverPlan, written: RecoveryJournal
     written.path.write_text('{"kind": "plan", "at": "now"}\n')
     with pytest.raises(BackstayError) as refused:
         again(plan)
-    assert refused.value.kind is errors.FORMAT_INVALID
+    assert isinstance(refused.value, errors.FormatInvalid)
     assert refused.value.where == str(written.path)
 
 
@@ -101,7 +101,7 @@ def test_two_recoveries_are_never_at_work_together(plan: RecoverPlan) -> None:
     host = LocalHost(plan.host_root)
     with exclusive(host, DISK), pytest.raises(BackstayError) as refused, exclusive(host, DISK):
         pass
-    assert refused.value.kind is errors.RECOVERY_UNFINISHED
+    assert isinstance(refused.value, errors.RecoveryUnfinished)
     with exclusive(host, DISK):
         pass
 
@@ -111,7 +111,7 @@ def test_a_plan_from_before_another_recovery_is_not_carried_out(plan: RecoverPla
     written.add("finished", report={})
     with pytest.raises(BackstayError) as refused:
         recovery_on(LocalHost(plan.host_root)).begin(plan)
-    assert refused.value.kind is errors.RECOVERY_OVERTAKEN
+    assert isinstance(refused.value, errors.RecoveryOvertaken)
 
 
 def test_a_recovery_whose_journal_was_not_yet_on_disk_overtakes_a_plan_too(plan: RecoverPlan) -> None:
@@ -124,7 +124,7 @@ def test_a_recovery_whose_journal_was_not_yet_on_disk_overtakes_a_plan_too(plan:
         first.add("finished", report={})
     with pytest.raises(BackstayError) as refused:
         recovery_on(host).begin(second)
-    assert refused.value.kind is errors.RECOVERY_OVERTAKEN
+    assert isinstance(refused.value, errors.RecoveryOvertaken)
 
 
 def test_two_plans_of_one_host_never_share_a_second(plan: RecoverPlan) -> None:
@@ -174,13 +174,13 @@ def test_a_recovered_host_on_standby_rolls_back_only_to_the_specified_state(plan
         journal.create(directory, waits, DISK, CLOCK, Task.STAND_BY).add("finished", report={})
     with pytest.raises(BackstayError) as refused:
         recovery_on(host).rollback_loss()
-    assert refused.value.kind is errors.ROLLBACK_REFUSED
+    assert isinstance(refused.value, errors.RollbackRefused)
     assert "--resume" in refused.value.next_step
     assert f"--before {recovered.id}" in refused.value.next_step
     assert recovery_on(host).rollback_loss(recovered.id).id == recovered.id
     with pytest.raises(BackstayError) as unknown:
         recovery_on(host).rollback_loss("20250101T000000Z")
-    assert unknown.value.kind is errors.RECOVERY_ABSENT
+    assert isinstance(unknown.value, errors.RecoveryAbsent)
 
 
 def test_resume_is_refused_during_a_rollback_also_after_standing_by(plan: RecoverPlan) -> None:
@@ -194,7 +194,7 @@ def test_resume_is_refused_during_a_rollback_also_after_standing_by(plan: Recove
         journal.create(directory, waits, DISK, CLOCK, Task.STAND_BY).add("finished", report={})
     with pytest.raises(BackstayError) as refused:
         recovery_on(host).resume()
-    assert refused.value.kind is errors.RECOVERY_UNFINISHED
+    assert isinstance(refused.value, errors.RecoveryUnfinished)
     assert "--rollback" in refused.value.next_step
     assert recovery_on(host).rollback_loss().id == below.plan.id
 
@@ -210,7 +210,7 @@ def test_a_recovery_that_has_not_ended_is_not_forgotten_when_the_host_has_stood_
         journal.create(directory, waits, DISK, CLOCK, Task.STAND_BY).add("finished", report={})
     with pytest.raises(BackstayError) as refused:
         recovery_on(host).rollback_loss()
-    assert refused.value.kind is errors.ROLLBACK_REFUSED
+    assert isinstance(refused.value, errors.RollbackRefused)
     assert "`backstay recover --resume`" in refused.value.next_step
     assert recovery_on(host).rollback_loss(below.plan.id).id == below.plan.id
 
@@ -249,6 +249,7 @@ def test_no_recovery_or_repair_begins_while_a_command_for_all_hosts_is_connected
             pass
         for option in ("--fix", "--undo"):
             assert (
-                run(["doctor", option], {"BACKSTAY_HOST_ROOT": str(tmp_path)}) == errors.RECOVERY_UNFINISHED.exit_status
+                run(["doctor", option], {"BACKSTAY_HOST_ROOT": str(tmp_path)})
+                == errors.RecoveryUnfinished.kind.exit_status
             )
             assert "another command with --hosts" in capsys.readouterr().err

@@ -88,8 +88,8 @@ def founded_over(
     refuse_healthy(gather_facts(RecoverOptions(snapshot), LocalHost(node.root), clock, SilentProgress()), "")
 
 
-SILENT = replace(health(), status=None, problem=errors.ENDPOINT_UNREACHABLE.error("no answer"))
-CLOSED = replace(health(), status=None, problem=errors.ENDPOINT_TLS.error("it refused our certificate"))
+SILENT = replace(health(), status=None, problem=errors.EndpointUnreachable("no answer"))
+CLOSED = replace(health(), status=None, problem=errors.EndpointTls("it refused our certificate"))
 
 
 @pytest.fixture
@@ -108,7 +108,7 @@ def test_an_etcd_that_starts_or_cannot_be_asked_may_well_be_healthy(
     """After a boot it reads all of its data before it answers, and somebody types `recover` meanwhile."""
     with pytest.raises(BackstayError) as refused:
         founded_over(node, SteppingClock(), monkeypatch, *answers)
-    assert refused.value.kind is errors.CLUSTER_HEALTHY
+    assert isinstance(refused.value, errors.ClusterHealthy)
 
 
 def test_an_etcd_that_fails_again_is_not_waited_for(
@@ -144,5 +144,5 @@ def test_most_of_a_cluster_elects_a_leader_before_anything_is_said_of_it(
     found = gather_facts(RecoverOptions(snapshot), LocalHost(node.root), SteppingClock(), SilentProgress())
     with pytest.raises(BackstayError) as refused:
         refuse_unasked(found, "", ())
-    assert refused.value.kind is errors.CLUSTER_HEALTHY
+    assert isinstance(refused.value, errors.ClusterHealthy)
     assert advice in refused.value.next_step.partition(";")[0]

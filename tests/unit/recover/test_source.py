@@ -34,5 +34,5 @@ def test_a_snapshot_that_was_replaced_since_the_plan_was_made_is_not_restored(tm
     replace(snapshot, snapshot_of(b"n", keys=6))
     with pytest.raises(BackstayError, match="has changed since it was examined") as raised:
         new_data.restore(cast(Any, work))
-    assert raised.value.kind is errors.SOURCE_CHANGED
+    assert isinstance(raised.value, errors.SourceChanged)
     assert not target.exists()

@@ -90,7 +90,7 @@ def failing(act: Act, *, acts_first: bool) -> Act:
     def fail(work: Work[Any]) -> Result:
         if acts_first:
             act(work)
-        raise errors.COMPONENT_STUCK.error("stuck")
+        raise errors.ComponentStuck("stuck")
 
     return fail
 
@@ -140,7 +140,9 @@ def test_a_rollback_before_the_exchange_stops_no_process(node: ControlPlane, tmp
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", [errors.COMPONENT_STUCK, errors.MANIFEST_LOST, errors.HOST_REFUSED], ids=str)
+@pytest.mark.parametrize(
+    "kind", [errors.ComponentStuck.kind, errors.ManifestLost.kind, errors.HostRefused.kind], ids=str
+)
 @pytest.mark.usefixtures("answering")
 def test_a_rollback_that_fails_goes_on_as_a_rollback(
     kind: errors.ErrorKind, node: ControlPlane, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -148,7 +150,7 @@ def test_a_rollback_that_fails_goes_on_as_a_rollback(
     """`--resume` refuses as soon as a rollback has begun."""
 
     def fail(work: Work[Any]) -> tuple[str, ...]:
-        raise kind.error("stuck")
+        raise errors.error_class(kind.code)("stuck")
 
     host = LocalHost(node.root)
     before = files(node.root)
@@ -232,13 +234,13 @@ def mounted_inside(node: ControlPlane) -> LocalHost:
 @pytest.mark.parametrize(
     ("prepare", "kind", "word"),
     [
-        (mounted_inside, errors.START_PREVENTED, "would hide the restored data after a reboot"),
-        (absent_disk, errors.INSTALLATION_UNCLEAR, "names a disk for this directory"),
-        (expire, errors.START_PREVENTED, "server certificate"),
-        (no_kubelet, errors.START_PREVENTED, "kubelet"),
-        (failing_kubelet, errors.START_PREVENTED, "the kubelet fails again and again"),
-        (taken_port, errors.START_PREVENTED, "haproxy"),
-        (unmounted, errors.INSTALLATION_UNCLEAR, "exists only inside the container"),
+        (mounted_inside, errors.StartPrevented.kind, "would hide the restored data after a reboot"),
+        (absent_disk, errors.InstallationUnclear.kind, "names a disk for this directory"),
+        (expire, errors.StartPrevented.kind, "server certificate"),
+        (no_kubelet, errors.StartPrevented.kind, "kubelet"),
+        (failing_kubelet, errors.StartPrevented.kind, "the kubelet fails again and again"),
+        (taken_port, errors.StartPrevented.kind, "haproxy"),
+        (unmounted, errors.InstallationUnclear.kind, "exists only inside the container"),
     ],
 )
 def test_a_control_plane_that_could_not_restart_is_not_stopped(
@@ -301,7 +303,7 @@ def test_a_unit_that_systemd_does_not_report_prevents_the_recovery(tmp_path: Pat
     )
     with pytest.raises(BackstayError) as refused:
         gather_host(None, LocalHost(tmp_path, units=Units(UnitState.ACTIVE)), SystemClock())
-    assert refused.value.kind is errors.START_PREVENTED and "etcd.service" in refused.value.why
+    assert isinstance(refused.value, errors.StartPrevented) and "etcd.service" in refused.value.why
 
 
 @pytest.mark.slow
@@ -322,7 +324,7 @@ def test_a_rollback_of_an_old_recovery_needs_the_name(
     with pytest.raises(errors.RollbackRefused):
         recovery_on(host).rollback()
     words, environment = ["recover", "--rollback", "--yes"], {"BACKSTAY_HOST_ROOT": str(node.root), "PATH": ""}
-    assert run(words, environment) == errors.ROLLBACK_REFUSED.exit_status
+    assert run(words, environment) == errors.RollbackRefused.kind.exit_status
     assert run([*words, "--cluster-name", node.name], environment) == 0
     report, said = capsys.readouterr()
     assert "Starting:" in report and "Started" not in report
@@ -339,7 +341,7 @@ def test_a_failed_start_shows_what_etcd_has_logged_since(
 
     def fail(work: Work[Any]) -> None:
         log.write_text("\n".join(lines).replace("NOW", work.clock.now().isoformat()))
-        raise errors.HOST_REFUSED.error("the start has failed")
+        raise errors.HostRefused("the start has failed")
 
     monkeypatch.setattr(verify, "wait_until_serving", fail)
     host = LocalHost(node.root)

@@ -68,7 +68,7 @@ def test_a_process_that_stays_is_named_and_nothing_is_exchanged(node: ControlPla
     plan = plan_on(host, RecoverOptions(tmp_path / "etcd.db"))
     with pytest.raises(BackstayError) as refused:
         recovery(host, clock).begin(plan)
-    assert refused.value.kind is errors.COMPONENT_STUCK
+    assert isinstance(refused.value, errors.ComponentStuck)
     assert "process 4711" in refused.value.where
     assert "--resume" in refused.value.next_step
     assert not plan.exchanges[0].kept.exists()

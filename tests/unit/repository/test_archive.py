@@ -64,7 +64,7 @@ def test_a_second_is_the_newest_revision_that_etcd_had_then(repo: SampleReposito
     assert chosen.revision is None, "nothing had changed since the backup"
     with pytest.raises(BackstayError) as raised:
         choose(repo.repository(), repo.catalogue().points, f"{BEGIN + timedelta(seconds=63):%FT%T}")
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
     assert "00:01:02" in str(raised.value)
 
 
@@ -126,7 +126,7 @@ def test_an_earlier_deletion_is_found_although_the_archive_has_other_changes(rep
     for wanted in ("before-delete:again", str(cluster.revision + 1)):
         with pytest.raises(BackstayError) as raised:
             choose(repository, points, wanted)
-        assert raised.value.kind is errors.POINT_NOT_FOUND
+        assert isinstance(raised.value, errors.PointNotFound)
     assert f"revision {cluster.revision}" in raised.value.why, "the end of the archive is the nearest"
 
 
@@ -144,7 +144,7 @@ def test_a_revision_that_the_archive_has_of_two_histories_is_refused_until_one_i
     repository, known = repo.repository(), repo.catalogue().points
     with pytest.raises(BackstayError) as raised:
         choose(repository, known, str(cluster.revision))
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
     for point in points:
         chosen = choose(repository, known, f"{point.manifest.lineage}@{cluster.revision}")
         assert chosen[:2] == (point.manifest, cluster.revision)
@@ -170,7 +170,7 @@ def test_a_revision_of_the_archive_that_a_newer_history_has_too_is_refused_until
     repository, points = repo.repository(), repo.catalogue().points
     with pytest.raises(BackstayError) as raised:
         choose(repository, points, str(cluster.revision))
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
     for point, value in ((first, b"old 2"), (second, b"new 2")):
         assert value in read(repo, f"{point.manifest.id}@{cluster.revision}")[-1].value
 
@@ -188,7 +188,7 @@ def test_nothing_behind_a_missing_batch_is_restored_and_the_error_names_it(repo:
     for revision in revisions[1:]:
         with pytest.raises(BackstayError) as raised:
             read(repo, str(revision))
-        assert raised.value.kind is errors.POINT_NOT_FOUND
+        assert isinstance(raised.value, errors.PointNotFound)
         assert object_names.run_sha256(writing.names[1]) in str(raised.value)
         assert "backstay backup" in raised.value.next_step
 
@@ -229,7 +229,7 @@ def test_a_batch_of_a_stranger_is_not_read(repo: SampleRepository) -> None:
     writing.cut(cluster, key=SigningKey(bytes(32)))
     with pytest.raises(BackstayError) as raised:
         read(repo, str(cluster.revision))
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
     assert writing.names[0] in str(raised.value)
 
 

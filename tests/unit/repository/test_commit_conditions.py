@@ -49,7 +49,7 @@ def test_a_run_that_did_not_arrive_whole_is_an_error(repo: SampleRepository) -> 
     repo.store.put(runs[0].name, content[:-1])
     with pytest.raises(BackstayError) as short:
         require_runs(repo.store, runs)
-    assert (missing.value.kind, short.value.kind) == (errors.OBJECT_MISSING, errors.OBJECT_DAMAGED)
+    assert (missing.value.kind, short.value.kind) == (errors.ObjectMissing.kind, errors.ObjectDamaged.kind)
 
 
 def test_two_processes_of_a_host_that_begin_a_day_together_refer_to_the_same_slots(
@@ -76,7 +76,7 @@ def test_a_manifest_that_this_host_has_seen_must_stay_as_it_is(repo: SampleRepos
     repo.store.put(point.where, b"another")
     with pytest.raises(BackstayError) as changed:
         require_seen(repo.repository(), *seen)
-    assert {each.value.kind for each in (gone, elsewhere, changed)} == {errors.REPOSITORY_ROLLED_BACK}
+    assert {each.value.kind for each in (gone, elsewhere, changed)} == {errors.RepositoryRolledBack.kind}
 
 
 def test_errors_of_the_storage_are_not_taken_for_a_lost_race(
@@ -85,7 +85,7 @@ def test_errors_of_the_storage_are_not_taken_for_a_lost_race(
     point, repository = repo.catalogue().points[1], repo.repository()
 
     def refused(*_: object, **__: object) -> None:
-        raise errors.STORAGE_DENIED.error("no", where="here")
+        raise errors.StorageDenied("no", where="here")
 
     for method in ("put", "get", "stat"):
         monkeypatch.setattr(repository.store, method, refused)
@@ -97,7 +97,7 @@ def test_errors_of_the_storage_are_not_taken_for_a_lost_race(
     ):
         with pytest.raises(BackstayError) as raised:
             ask()
-        assert raised.value.kind is errors.STORAGE_DENIED
+        assert isinstance(raised.value, errors.StorageDenied)
 
 
 def test_a_read_that_fails_once_does_not_make_a_repository_rolled_back(
@@ -107,12 +107,12 @@ def test_a_read_that_fails_once_does_not_make_a_repository_rolled_back(
 
     def fails_once(name: str, **part: int | None) -> Chunks:
         monkeypatch.setattr(repository.store, "get", get)
-        raise errors.STORAGE_FAILED.error("no answer", where=name)
+        raise errors.StorageFailed("no answer", where=name)
 
     monkeypatch.setattr(repository.store, "get", fails_once)
     with pytest.raises(BackstayError) as raised:
         require_seen(repository, point.lineage, point.sequence, point.sha256)
-    assert raised.value.kind is errors.STORAGE_FAILED
+    assert isinstance(raised.value, errors.StorageFailed)
 
 
 def test_manifests_after_a_number_are_read_and_a_gap_is_reported(repo: SampleRepository) -> None:
@@ -142,14 +142,14 @@ def test_without_any_key_service_there_is_no_backup(monkeypatch: pytest.MonkeyPa
     """Nobody could read it."""
 
     def away(_: Repository, __: EpochKey, recipient: TrustedRecipient) -> bytes:
-        raise errors.KEY_SERVICE_FAILED.error("no answer", where=recipient.id)
+        raise errors.KeyServiceFailed("no answer", where=recipient.id)
 
     monkeypatch.setattr(Repository, "wrap", away)
     repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
     with pytest.raises(BackstayError) as raised:
         repo.back_up(cluster)
-    assert raised.value.kind is errors.KEY_SERVICE_FAILED
+    assert isinstance(raised.value, errors.KeyServiceFailed)
     assert not list(repo.store.list(object_names.MANIFESTS))
 
 
@@ -161,7 +161,7 @@ def test_one_key_service_that_does_not_answer_is_left_out_until_the_next_backup(
 
     def wrap_for_one(repository: Repository, key: EpochKey, recipient: TrustedRecipient) -> bytes:
         if recipient == second:
-            raise errors.KEY_SERVICE_FAILED.error("no answer", where=recipient.id)
+            raise errors.KeyServiceFailed("no answer", where=recipient.id)
         return wrap(repository, key, recipient)
 
     cluster.put(b"a", b"1")
@@ -191,7 +191,7 @@ def test_a_run_is_put_without_a_condition_only_if_it_is_too_large_for_one(monkey
             continue
         with pytest.raises(BackstayError) as raised:
             put_run(store, f"runs/{len(content)}", content, len(content))
-        assert raised.value.kind is errors.BLOB_EXISTS
+        assert isinstance(raised.value, errors.BlobExists)
 
 
 def committed(repo: SampleRepository, draft: Manifest, since: int) -> tuple[Manifest, list[int]]:

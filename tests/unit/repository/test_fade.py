@@ -70,7 +70,7 @@ def test_a_revision_that_has_faded_is_refused_and_the_nearest_are_named(repo: Ma
     points = repo.catalogue().points
     with pytest.raises(BackstayError) as raised:
         choose(repo.repository(), points, "6")
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
     assert "at revision 4" in str(raised.value)
     assert "at revision 7" in str(raised.value)
 
@@ -94,7 +94,7 @@ def test_a_look_into_a_faded_point_sees_its_own_revision_alone(repo: MaintainedR
     assert view.newest(b"goes", view.revision) is None
     with pytest.raises(BackstayError) as raised:
         plan_restore(repo.reader(point), Path("/nowhere/x"), revision=view.revision - 1)
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
 
 
 def test_faded_points_verify_up_to_rebuilt_after_their_history_is_gone(repo: MaintainedRepository) -> None:
@@ -129,7 +129,7 @@ def test_history_comes_back_until_a_sweep_has_let_it_go(repo: MaintainedReposito
     assert repo.recallable() == ()
     with pytest.raises(BackstayError) as raised:
         undelete(repo.repository(), repo.catalogue(), repo.catalogue().points, "x", repo.writer, now=repo.now)
-    assert raised.value.kind is errors.POINT_NOT_EXPIRED
+    assert isinstance(raised.value, errors.PointNotExpired)
 
 
 def test_an_early_merge_keeps_history_that_can_still_be_recovered(repo: MaintainedRepository) -> None:
@@ -165,7 +165,7 @@ def test_a_stolen_agents_key_cannot_let_the_history_go_that_the_policy_keeps(rep
     repo.pass_time(days=2)
     with pytest.raises(BackstayError) as raised:
         sweep(repo.repository(), repo.writer, clock=repo.clock)
-    assert raised.value.kind is errors.RETENTION_REFUSED
+    assert isinstance(raised.value, errors.RetentionRefused)
     assert "lose their older revisions" in str(raised.value)
     sweep(repo.repository(), repo.writer, clock=repo.clock, policies=[ClusterPolicy(HOURLY, "other")])
     assert {run.name for each in points for run in each.runs} <= repo.run_names()

@@ -57,7 +57,7 @@ def test_records_that_differ_from_what_was_backed_up_are_refused(
     monkeypatch.setattr(RunReader, "records", altered)
     with pytest.raises(BackstayError) as raised:
         list(read(repo.reader(point)))
-    assert raised.value.kind is errors.POINT_UNPROVEN
+    assert isinstance(raised.value, errors.PointUnproven)
 
 
 @pytest.mark.parametrize("changed", [{"state_digest": "0" * 64}, {"revision": Revision(3)}], ids=["state", "revision"])
@@ -68,7 +68,7 @@ def test_runs_that_end_elsewhere_than_their_point_are_refused(changed: dict[str,
     reader.facts = replace(reader.facts, **changed)
     with pytest.raises(BackstayError) as raised:
         reader.chain()
-    assert raised.value.kind is errors.POINT_UNPROVEN
+    assert isinstance(raised.value, errors.PointUnproven)
 
 
 def test_a_chain_whose_runs_are_missing_doubled_or_in_another_order_is_refused() -> None:
@@ -92,7 +92,7 @@ def test_a_chain_whose_runs_are_missing_doubled_or_in_another_order_is_refused()
         reader.manifest = replace(point, runs=runs)
         with pytest.raises(BackstayError) as raised:
             reader.chain()
-        assert (raised.value.kind, why in raised.value.why) == (errors.POINT_UNPROVEN, True), raised.value.why
+        assert (raised.value.kind, why in raised.value.why) == (errors.PointUnproven.kind, True), raised.value.why
 
 
 BASE, STATE = ObjectClass.BASE, ObjectClass.STATE
@@ -128,7 +128,7 @@ def test_the_runs_of_a_point_are_one_chain_up_to_its_state(
         return
     with pytest.raises(BackstayError) as raised:
         reader._check_chain(chain)
-    assert raised.value.kind is errors.POINT_UNPROVEN
+    assert isinstance(raised.value, errors.PointUnproven)
 
 
 def test_a_point_of_many_runs_is_read_in_smaller_parts() -> None:
@@ -161,7 +161,7 @@ def test_a_run_of_another_lineage_is_refused() -> None:
     reader.manifest = replace(reader.manifest, lineage="0123456789abcdef")
     with pytest.raises(BackstayError) as raised:
         reader.run(reader.manifest.runs[0])
-    assert raised.value.kind is errors.CHAIN_BROKEN
+    assert isinstance(raised.value, errors.ChainBroken)
 
 
 def test_a_merged_run_stands_only_for_the_row_that_it_replaces(repo: MaintainedRepository) -> None:
@@ -194,7 +194,7 @@ def test_a_writer_that_always_loses_the_race_ends_with_commit_lost(tmp_path: Pat
     store.before = lambda: repo.back_up(cluster)
     with pytest.raises(BackstayError) as raised:
         repo.expire([point])
-    assert (raised.value.kind, store.commits) == (errors.COMMIT_LOST, ATTEMPTS)
+    assert (raised.value.kind, store.commits) == (errors.CommitLost.kind, ATTEMPTS)
     store.before = None
     assert repo.assert_all_restore() == 1 + ATTEMPTS
 
@@ -220,13 +220,13 @@ def test_a_recipient_of_a_newer_release_ends_a_backup_and_is_not_left_out(monkey
 
     def wrap(repository: Repository, key: EpochKey, recipient: TrustedRecipient) -> bytes:
         if recipient == left_out:
-            raise errors.REPOSITORY_NEWER.error("a recipient of an unknown type", where=recipient.id)
+            raise errors.RepositoryNewer("a recipient of an unknown type", where=recipient.id)
         return original(repository, key, recipient)
 
     monkeypatch.setattr(Repository, "wrap", wrap)
     with pytest.raises(BackstayError) as raised:
         repo.back_up(small_history())
-    assert raised.value.kind is errors.REPOSITORY_NEWER
+    assert isinstance(raised.value, errors.RepositoryNewer)
 
 
 def test_only_revisions_above_the_compacted_one_count_as_proven() -> None:
@@ -255,4 +255,4 @@ def test_entries_and_digests_that_differ_from_the_backup_are_refused() -> None:
     ):
         with pytest.raises(BackstayError) as raised:
             refused()
-        assert raised.value.kind is errors.POINT_UNPROVEN
+        assert isinstance(raised.value, errors.PointUnproven)

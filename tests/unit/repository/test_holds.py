@@ -54,7 +54,7 @@ def test_a_key_that_is_not_trusted_holds_and_releases_nothing(repo: SampleReposi
     hold, stranger = held(repo), SigningKey(b"\7" * 32)
     with pytest.raises(BackstayError) as raised:
         released(repo, hold, stranger)
-    assert raised.value.kind is errors.SIGNING_KEY_INVALID
+    assert isinstance(raised.value, errors.SigningKeyInvalid)
     (found,) = read_holds(repo.repository())
     assert found.release is None
 
@@ -95,4 +95,4 @@ def test_a_hold_of_a_revoked_writer_still_holds_and_his_releases_release_nothing
     assert {each.id for each in read_holds(repo.repository()) if each.is_active(BEGIN)} == {kept.id, ended.id}
     with pytest.raises(BackstayError) as raised:
         held(repo)
-    assert raised.value.kind is errors.SIGNING_KEY_INVALID
+    assert isinstance(raised.value, errors.SigningKeyInvalid)

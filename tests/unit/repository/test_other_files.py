@@ -57,7 +57,7 @@ def test_an_object_of_any_size_hides_no_backup_and_keeps_none_from_being_made(tm
         repo.store.put(manifest(lineage, sequence), bytes(LARGEST_DOCUMENT + 1))
     catalogue = read_catalogue(repo.repository())
     assert catalogue.points == tuple(made)
-    assert {each.kind for each in catalogue.damage} == {errors.OBJECT_DAMAGED}
+    assert {each.kind for each in catalogue.damage} == {errors.ObjectDamaged.kind}
     cluster.put(b"after", b"1")
     made.append(repo.back_up(cluster).manifest)
     assert set(read_catalogue(repo.repository()).points) == set(made)

@@ -73,7 +73,7 @@ def test_a_pin_that_comes_between_a_sweep_and_its_deletions_is_respected_or_refu
             try:
                 held.__enter__()
             except BackstayError as problem:
-                assert problem.kind is errors.POINT_NOT_FOUND
+                assert isinstance(problem, errors.PointNotFound)
                 read.append("refused")
             else:
                 read.append("pinned")
@@ -114,13 +114,13 @@ def test_a_pin_ends_by_itself_and_is_swept_away(tmp_path: Path) -> None:
     assert remove_stale_pins(repo.store, repo.now) == 1
 
 
-@pytest.mark.parametrize("failure", [errors.STORAGE_READ_ONLY, errors.STORAGE_FAILED, errors.BLOB_EXISTS])
+@pytest.mark.parametrize("failure", [errors.StorageReadOnly.kind, errors.StorageFailed.kind, errors.BlobExists.kind])
 def test_a_read_only_repository_is_restored_without_a_pin(failure: errors.ErrorKind, tmp_path: Path) -> None:
     """A disk that fails is closed to writers, and SFTP has no word for that."""
 
     class Closed(ReadOnlyStore):
         def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
-            raise failure.error("it takes nothing")
+            raise errors.error_class(failure.code)("it takes nothing")
 
     repo = two_points(tmp_path)
     point = repo.catalogue().points[0]
@@ -131,7 +131,7 @@ def test_a_read_only_repository_is_restored_without_a_pin(failure: errors.ErrorK
     assert not repo.store.list("pins/")
 
 
-@pytest.mark.parametrize("failure", [errors.STORAGE_FULL, errors.STORAGE_UNREACHABLE])
+@pytest.mark.parametrize("failure", [errors.StorageFull.kind, errors.StorageUnreachable.kind])
 def test_a_pin_that_cannot_be_renewed_counts_on_and_costs_no_restore(failure: errors.ErrorKind, tmp_path: Path) -> None:
     """If the old pin were removed without a new one, a sweep could delete the backup during the restore."""
 
@@ -140,7 +140,7 @@ def test_a_pin_that_cannot_be_renewed_counts_on_and_costs_no_restore(failure: er
 
         def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
             if self.fails:
-                raise failure.error("not now")
+                raise errors.error_class(failure.code)("not now")
             return super().put(name, content, create_only=create_only)
 
     clock = SetClock()
@@ -162,7 +162,7 @@ def test_one_holds_the_lease_at_a_time_and_a_dead_one_for_a_minute() -> None:
     with maintaining(store, clock) as lease:
         with pytest.raises(BackstayError) as held, maintaining(store, clock):
             pass
-        assert held.value.kind is errors.LEASE_HELD
+        assert isinstance(held.value, errors.LeaseHeld)
         assert f"lease {lease.number})" in str(held.value)
         for _ in range(5):
             clock.time += timedelta(seconds=40)
@@ -176,7 +176,7 @@ def test_one_holds_the_lease_at_a_time_and_a_dead_one_for_a_minute() -> None:
             assert third.number == second.number + 1
             with pytest.raises(BackstayError) as lost:
                 second.check()
-            assert lost.value.kind is errors.LEASE_LOST
+            assert isinstance(lost.value, errors.LeaseLost)
 
 
 def test_a_broken_lease_stops_its_holder_and_stays_on_record() -> None:

@@ -19,7 +19,7 @@ class QuotaStore(MemoryStore):
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         whole = b"".join(pieces(content))
         if self.limit and self.used + len(whole) > self.limit:
-            raise errors.STORAGE_FULL.error("cannot write", where=self.location)
+            raise errors.StorageFull("cannot write", where=self.location)
         return super().put(name, whole, create_only=create_only)
 
     @property
@@ -63,7 +63,7 @@ def test_room_is_only_given_for_a_full_storage_and_as_little_as_possible() -> No
     assert len(store.list("gc/room-")) == PIECES - 1
 
     def fail() -> None:
-        raise errors.STORAGE_DENIED.error("no")
+        raise errors.StorageDenied("no")
 
     with pytest.raises(BackstayError):
         with_room(store, fail)

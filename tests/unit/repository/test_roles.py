@@ -79,11 +79,11 @@ def test_an_agent_is_refused_with_the_names_of_the_maintainers(repo: MaintainedR
     for attempt in (repo.merge, repo.sweep):
         with pytest.raises(BackstayError) as raised:
             attempt()
-        assert raised.value.kind is errors.SIGNING_KEY_INVALID
+        assert isinstance(raised.value, errors.SigningKeyInvalid)
         assert "maintainer" in raised.value.why
     with pytest.raises(BackstayError) as raised:
         release_hold(repo.opened(), hold, "x", repo.writer, now=repo.now, entropy=repo.entropy)
-    assert raised.value.kind is errors.SIGNING_KEY_INVALID
+    assert isinstance(raised.value, errors.SigningKeyInvalid)
     Forger(repo, repo.writer).release([hold.id])
     assert read_holds(repo.opened())[0].release is None
     release_hold(repo.opened(), hold, "x", MAINTAINER, now=repo.now, entropy=repo.entropy)

@@ -77,7 +77,7 @@ def test_hostile_bytes_are_records_or_damage(content: bytes) -> None:
         try:
             decoded: list[StoredRecord] | list[BucketElement] = list(decode(content, "it"))  # type: ignore[arg-type]
         except BackstayError as problem:
-            assert problem.kind is errors.OBJECT_DAMAGED
+            assert isinstance(problem, errors.ObjectDamaged)
         else:
             assert sum(len(part) for each in decoded for part in each if isinstance(part, bytes)) <= 64 * len(content)
 
@@ -89,7 +89,7 @@ def test_every_cut_of_a_frame_is_damage_or_ends_between_records() -> None:
         try:
             assert list(decode_rows(content[:size], "it")) == whole[: len(list(decode_rows(content[:size], "it")))]
         except BackstayError as problem:
-            assert problem.kind is errors.OBJECT_DAMAGED
+            assert isinstance(problem, errors.ObjectDamaged)
 
 
 def test_a_random_frame_of_many_records_round_trips() -> None:
@@ -116,7 +116,7 @@ def test_a_value_that_no_reader_would_take_is_refused_before_there_is_a_point(tm
     cluster.put(b"huge", bytes(LARGEST_CONTENT))
     with pytest.raises(BackstayError) as raised:
         repo.back_up(cluster)
-    assert raised.value.kind is errors.RECORD_TOO_LARGE
+    assert isinstance(raised.value, errors.RecordTooLarge)
     assert repo.catalogue().points == ()
 
 

@@ -70,7 +70,7 @@ def test_a_point_is_found_by_its_id_or_the_beginning_of_it(repo: SampleRepositor
 def test_an_inexact_match_names_the_nearest_backups(repo: SampleRepository, wanted: str, near: tuple[str, ...]) -> None:
     with pytest.raises(BackstayError) as raised:
         chosen(repo, wanted)
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
     assert raised.value.kind.exit_status == 5
     for each in near:
         assert each in str(raised.value)
@@ -92,7 +92,7 @@ def test_a_point_is_found_by_what_people_say(repo: SampleRepository, wanted: str
 def test_a_moment_before_the_first_point_names_it(repo: SampleRepository, wanted: str) -> None:
     with pytest.raises(BackstayError) as raised:
         choose(repo.repository(), repo.catalogue().points, wanted, now=BEGIN.replace(hour=1, minute=10))
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
     assert "00:00:00" in str(raised.value)
 
 
@@ -100,7 +100,7 @@ def test_a_moment_before_the_first_point_names_it(repo: SampleRepository, wanted
 def test_an_invalid_selector_is_refused(repo: SampleRepository, wanted: str) -> None:
     with pytest.raises(BackstayError) as raised:
         chosen(repo, wanted)
-    assert raised.value.kind is errors.USAGE
+    assert isinstance(raised.value, errors.Usage)
 
 
 def test_a_revision_between_backups_is_found_in_the_history_of_the_next_backup(repo: SampleRepository) -> None:
@@ -126,7 +126,7 @@ def test_a_revision_of_two_histories_is_refused_until_one_is_named() -> None:
     assert len({each.lineage for each in points}) == 2
     with pytest.raises(BackstayError) as raised:
         choose(repository, points, "3")
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
     assert "is ambiguous" in str(raised.value)
     for point in points[1:]:
         assert choose(repository, points, f"{point.lineage}@3").point == point
@@ -182,7 +182,7 @@ def test_one_of_several_clusters_must_be_specified(wanted: str) -> None:
     put_tag(repository, points[1:], "before-upgrade", repo.writer, now=repo.now, entropy=repo.entropy)
     with pytest.raises(BackstayError) as raised:
         choose(repository, points, wanted)
-    assert raised.value.kind is errors.USAGE
+    assert isinstance(raised.value, errors.Usage)
     assert "other, prod" in str(raised.value)
     assert choose(repository, points, own[0].id).point == own[0]
     assert choose(repository, points, own[0].lineage[:6]).point == own[0]
@@ -193,7 +193,7 @@ def test_a_tag_that_was_added_later_is_found_without_a_key(repo: SampleRepositor
     sealed, points = repo.repository(readable=False), repo.catalogue().points
     with pytest.raises(BackstayError) as raised:
         choose(sealed, points, "on-friday")
-    assert raised.value.kind is errors.KEY_UNAVAILABLE
+    assert isinstance(raised.value, errors.KeyUnavailable)
     put_tag(repo.repository(), points[:1], "on-friday", repo.writer, now=repo.now, entropy=repo.entropy)
     assert choose(sealed, points, "on-friday").point == points[0]
 
@@ -201,7 +201,7 @@ def test_a_tag_that_was_added_later_is_found_without_a_key(repo: SampleRepositor
 def test_an_empty_repository_says_so() -> None:
     with pytest.raises(BackstayError) as raised:
         chosen(SampleRepository(), "latest")
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
 
 
 def test_the_point_before_a_deletion_is_found_however_the_key_went() -> None:
@@ -229,7 +229,7 @@ def test_the_point_before_a_deletion_is_found_however_the_key_went() -> None:
     for key in ("never", "/registry/pods/8", "", "~"):
         with pytest.raises(BackstayError) as raised:
             chosen(repo, f"before-delete:{key}")
-        assert raised.value.kind in (errors.POINT_NOT_FOUND, errors.USAGE)
+        assert isinstance(raised.value, errors.PointNotFound | errors.Usage)
 
 
 def test_the_revision_before_a_deletion_is_found_where_history_holds_it() -> None:
@@ -247,7 +247,7 @@ def test_the_revision_before_a_deletion_is_found_where_history_holds_it() -> Non
     assert choose(repository, points, "before-delete:short")[:2] == (points[1], 4)
     with pytest.raises(BackstayError) as raised:
         choose_point(repository, points, "before-delete:short")
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
 
 
 def test_the_last_backup_of_a_moment_is_chosen_and_a_clock_step_hides_nothing() -> None:
@@ -263,11 +263,11 @@ def test_the_last_backup_of_a_moment_is_chosen_and_a_clock_step_hides_nothing() 
     assert choose(repository, points, "2026-11-25T00:30").point.sequence == 4
     with pytest.raises(BackstayError) as raised:
         choose(repository, points, "2026-11-24T23:30")
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
 
 
 @pytest.mark.parametrize("wanted", ["latest", "3", "2026-11-25"])
 def test_an_empty_repository_says_that_it_has_no_backup(repo: SampleRepository, wanted: str) -> None:
     with pytest.raises(BackstayError) as raised:
         choose(repo.repository(), (), wanted)
-    assert raised.value.kind is errors.POINT_NOT_FOUND and "has no backups yet" in str(raised.value)
+    assert isinstance(raised.value, errors.PointNotFound) and "has no backups yet" in str(raised.value)

@@ -19,7 +19,7 @@ def at(repo: SampleRepository, wanted: str) -> State:
 def refused(repo: SampleRepository, wanted: str) -> None:
     with pytest.raises(BackstayError) as raised:
         at(repo, wanted)
-    assert raised.value.kind is errors.POINT_NOT_FOUND
+    assert isinstance(raised.value, errors.PointNotFound)
 
 
 @pytest.mark.parametrize(("compacted", "first"), [(None, 1), (4, 4)])
@@ -102,4 +102,4 @@ def test_a_damaged_point_is_not_taken_for_one_without_tags() -> None:
     damaged = replace(point, sealed=point.sealed[:-30] + bytes(30))
     with pytest.raises(BackstayError) as raised:
         choose(repo.repository(), [damaged], "before-upgrade")
-    assert raised.value.kind is errors.OBJECT_DAMAGED
+    assert isinstance(raised.value, errors.ObjectDamaged)

@@ -48,7 +48,7 @@ def test_a_changed_manifest_is_noticed_although_it_was_checked_before(repo: Samp
     repo.store.delete(second.where)
     repo.store.put(second.where, [data.replace(b'"trust":1', b'"trust":2')])
     catalogue = read_catalogue(opened(repo, path))
-    assert [each.kind for each in catalogue.damage] == [errors.SIGNATURE_WRONG]
+    assert [each.kind for each in catalogue.damage] == [errors.SignatureWrong.kind]
     assert len(catalogue.points) == 1
 
 

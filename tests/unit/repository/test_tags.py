@@ -36,7 +36,7 @@ def test_tags_of_an_untrusted_writer_are_ignored(repo: SampleRepository) -> None
     stranger = SigningKey(repo.entropy(32))
     with pytest.raises(BackstayError) as raised:
         put_tag(repository, points[:1], "mine", stranger, now=repo.now, entropy=repo.entropy)
-    assert raised.value.kind is errors.SIGNING_KEY_INVALID
+    assert isinstance(raised.value, errors.SigningKeyInvalid)
     put_tag(repository, points[:1], "ours", repo.writer, now=repo.now, entropy=repo.entropy)
     name = next(blob.name for blob in repo.store.list("tags/"))
     data = b"".join(repo.store.get(name))
@@ -51,4 +51,4 @@ def test_tags_of_an_untrusted_writer_are_ignored(repo: SampleRepository) -> None
 def test_an_ambiguous_tag_is_refused(text: str) -> None:
     with pytest.raises(BackstayError) as raised:
         require_tag(text)
-    assert raised.value.kind is errors.USAGE
+    assert isinstance(raised.value, errors.Usage)

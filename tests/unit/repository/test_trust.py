@@ -35,7 +35,7 @@ def test_a_manifest_of_an_unknown_writer_is_not_trusted() -> None:
     repo = SampleRepository()
     point = repo.back_up(small_history()).manifest
     store = resigned(repo, point.where, SigningKey(bytes(32)), lambda fields: None)
-    assert kind_of(lambda: read_catalogue(open_repository(store, ())).require_sound()) is errors.SIGNATURE_WRONG
+    assert kind_of(lambda: read_catalogue(open_repository(store, ())).require_sound()) is errors.SignatureWrong.kind
 
 
 def test_an_object_under_number_zero_hides_no_point() -> None:
@@ -64,11 +64,11 @@ def test_trust_that_is_not_signed_by_the_root_or_lacks_a_link_is_refused() -> No
     with_trust(repo, lambda trust: trust)
     open_repository(repo.store, ())
     forged = resigned(repo, object_names.trust(2), SigningKey(bytes(32)), lambda fields: None)
-    assert kind_of(lambda: open_repository(forged, ())) is errors.SIGNATURE_WRONG
+    assert kind_of(lambda: open_repository(forged, ())) is errors.SignatureWrong.kind
     relinked = resigned(repo, object_names.trust(2), repo.root, lambda fields: fields.update(previous="0" * 64))
-    assert kind_of(lambda: open_repository(relinked, ())) is errors.CHAIN_BROKEN
+    assert kind_of(lambda: open_repository(relinked, ())) is errors.ChainBroken.kind
     repo.store.delete(object_names.trust(1))
-    assert kind_of(lambda: open_repository(repo.store, ())) is errors.CHAIN_BROKEN
+    assert kind_of(lambda: open_repository(repo.store, ())) is errors.ChainBroken.kind
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ def test_a_newer_repository_is_refused_and_says_what_is_newer(change: Callable[[
     store = resigned(repo, object_names.DESCRIPTION, repo.root, change)
     with pytest.raises(BackstayError) as raised:
         open_repository(store, ())
-    assert raised.value.kind is errors.REPOSITORY_NEWER
+    assert isinstance(raised.value, errors.RepositoryNewer)
     assert any(word in str(raised.value) for word in ("3", "log-runs", "surprise"))
 
 
@@ -101,7 +101,7 @@ def test_a_manifest_with_a_field_of_another_kind_is_damage(name: str) -> None:
             continue
         facts = kind_of(lambda: facts_of(open_repository(store, (repo.operator,)), catalogue.points[0]))  # noqa: B023
         assert name == "private", value
-        assert facts is errors.OBJECT_DAMAGED
+        assert facts is errors.ObjectDamaged.kind
 
 
 def test_only_recipients_can_open_backups() -> None:
@@ -122,7 +122,7 @@ def test_only_recipients_can_open_backups() -> None:
         assert facts_of(open_repository(repo.store, (identity,)), point).revision == cluster.revision
     for identities in ((), (identity_of(bytes(32)),), (rule.identity("wrong"),)):
         repository = open_repository(repo.store, identities)
-        assert kind_of(lambda: facts_of(repository, point)) is errors.KEY_UNAVAILABLE  # noqa: B023
+        assert kind_of(lambda: facts_of(repository, point)) is errors.KeyUnavailable.kind  # noqa: B023
 
 
 def test_a_removed_recipient_reads_old_backups_but_not_new_ones() -> None:
@@ -135,7 +135,7 @@ def test_a_removed_recipient_reads_old_backups_but_not_new_ones() -> None:
     new = repo.back_up(cluster).manifest
     repository = open_repository(repo.store, (repo.operator,))
     assert facts_of(repository, old).revision == cluster.revision
-    assert kind_of(lambda: facts_of(repository, new)) is errors.KEY_UNAVAILABLE
+    assert kind_of(lambda: facts_of(repository, new)) is errors.KeyUnavailable.kind
 
 
 def test_a_lost_slot_leaves_the_others() -> None:
@@ -143,7 +143,7 @@ def test_a_lost_slot_leaves_the_others() -> None:
     point = repo.back_up(small_history()).manifest
     repo.store.delete(next(slot.name for slot in point.slots if repo.repository().trust.recipients[0].id in slot.name))
     repository = open_repository(repo.store, (repo.operator,))
-    assert kind_of(lambda: facts_of(repository, point)) is errors.KEY_UNAVAILABLE
+    assert kind_of(lambda: facts_of(repository, point)) is errors.KeyUnavailable.kind
     facts_of(open_repository(repo.store, (repo.recovery,)), point)
 
 
@@ -153,7 +153,7 @@ def test_a_sealed_repository_needs_two_recipients_one_of_them_offline(count: int
     founding = Founding(Encryption.SEALED, recipients, (), SigningKey(bytes(32)))
     store = MemoryStore()
     found = kind_of(lambda: create(store, founding, now=BEGIN, entropy=entropy_of(1)))
-    assert found is errors.RECIPIENTS_TOO_FEW
+    assert found is errors.RecipientsTooFew.kind
     assert not store.list()
 
 
@@ -162,9 +162,9 @@ def test_a_repository_is_never_made_where_something_is() -> None:
     founding = Founding(Encryption.PLAINTEXT, (), (), repo.root)
     before = [(blob.name, hashlib.sha256(b"".join(repo.store.get(blob.name)))) for blob in repo.store.list()]
     found = kind_of(lambda: create(repo.store, founding, now=BEGIN, entropy=entropy_of(1)))
-    assert found is errors.REPOSITORY_EXISTS
+    assert found is errors.RepositoryExists.kind
     assert [each[0] for each in before] == [blob.name for blob in repo.store.list()]
-    assert kind_of(lambda: open_repository(MemoryStore(), ())) is errors.REPOSITORY_MISSING
+    assert kind_of(lambda: open_repository(MemoryStore(), ())) is errors.RepositoryMissing.kind
 
 
 def test_a_clock_that_goes_back_does_not_make_an_old_point_the_newest() -> None:
@@ -183,8 +183,8 @@ def test_a_run_of_another_state_does_not_fit_into_the_chain() -> None:
     repo.memory = replace(repo.memory, state_digest="0" * 64)
     cluster.put(b"more", b"1")
     point = repo.back_up(cluster).manifest
-    assert kind_of(lambda: list(repo.reader(point).everything())) is errors.POINT_UNPROVEN
-    assert kind_of(lambda: list(repo.reader(point).state())) is errors.POINT_UNPROVEN
+    assert kind_of(lambda: list(repo.reader(point).everything())) is errors.PointUnproven.kind
+    assert kind_of(lambda: list(repo.reader(point).state())) is errors.PointUnproven.kind
 
 
 def without(repo: SampleRepository, name: str) -> MemoryStore:
@@ -209,12 +209,12 @@ def test_a_missing_trust_document_is_a_rollback_also_for_a_new_host() -> None:
     rolled_back = without(repo, object_names.trust(3))
     repository = open_repository(rolled_back, ())
     assert repository.trust.writers[1].revoked is None
-    assert kind_of(lambda: read_catalogue(repository).require_sound()) is errors.REPOSITORY_ROLLED_BACK
+    assert kind_of(lambda: read_catalogue(repository).require_sound()) is errors.RepositoryRolledBack.kind
     assert len(read_catalogue(repository).points) == 2
-    assert kind_of(lambda: read_heads(repository, repo.now)) is errors.REPOSITORY_ROLLED_BACK
-    assert kind_of(lambda: plan_rewrap(repository, repository.trust.recipients)) is errors.REPOSITORY_ROLLED_BACK
+    assert kind_of(lambda: read_heads(repository, repo.now)) is errors.RepositoryRolledBack.kind
+    assert kind_of(lambda: plan_rewrap(repository, repository.trust.recipients)) is errors.RepositoryRolledBack.kind
     repo.memory = None  # a host that remembers knows by itself (tests/unit/backups/create/test_host_state.py)
-    assert kind_of(lambda: repo.commit(cluster, store=rolled_back)) is errors.REPOSITORY_ROLLED_BACK
+    assert kind_of(lambda: repo.commit(cluster, store=rolled_back)) is errors.RepositoryRolledBack.kind
     # Who opened the repository a moment before the trust was changed has lost nothing.
     early = repo.repository()
     with_trust(repo, lambda trust: trust)
@@ -227,7 +227,9 @@ def test_a_revoked_writer_cannot_make_the_repository_look_rolled_back() -> None:
     repo, cluster = SampleRepository(), small_history()
     point = repo.back_up(cluster).manifest
     store = resigned(repo, point.where, repo.writer, lambda fields: fields.update(trust=99))
-    assert kind_of(lambda: read_catalogue(open_repository(store, ())).require_sound()) is errors.REPOSITORY_ROLLED_BACK
+    assert (
+        kind_of(lambda: read_catalogue(open_repository(store, ())).require_sound()) is errors.RepositoryRolledBack.kind
+    )
     repo.store = store
     with_trust(repo, lambda trust: replace(trust, writers=(replace(trust.writers[0], revoked={}),)))
     assert read_catalogue(repo.repository()).require_sound().points == ()

@@ -62,7 +62,7 @@ def test_a_rewrap_needs_an_identity() -> None:
     sealed = repo.repository(readable=False)
     done = rewrap(sealed, plan_rewrap(sealed, (*sealed.trust.recipients, AUDITOR)))
     assert (done.added, done.removed) == (0, 0)
-    assert {problem.kind for _, problem in done.failures} == {errors.KEY_UNAVAILABLE}
+    assert {problem.kind for _, problem in done.failures} == {errors.KeyUnavailable.kind}
 
 
 def test_removing_a_recipient_deletes_only_its_slots() -> None:
@@ -131,7 +131,7 @@ class UndeletableStore:
         return getattr(self._inner, name)
 
     def delete(self, name: str) -> None:
-        raise errors.STORAGE_DENIED.error("the object is locked", where=name)
+        raise errors.StorageDenied("the object is locked", where=name)
 
 
 def test_only_a_revoked_writers_later_backups_are_ignored() -> None:
@@ -172,12 +172,12 @@ def test_only_the_root_changes_the_trust_and_never_to_a_single_key() -> None:
     repository = repo.repository()
     with pytest.raises(BackstayError) as raised:
         put_trust(repository, SigningKey(bytes(32)), now=repo.now)
-    assert raised.value.kind is errors.SIGNING_KEY_INVALID
+    assert isinstance(raised.value, errors.SigningKeyInvalid)
     for recipients in (repository.trust.recipients[:1], (repository.trust.recipients[0], AUDITOR), ()):
         with pytest.raises(BackstayError) as raised:
             put_trust(repository, repo.root, now=repo.now, recipients=recipients)
-        assert raised.value.kind is errors.RECIPIENTS_TOO_FEW
+        assert isinstance(raised.value, errors.RecipientsTooFew)
     put_trust(repository, repo.root, now=repo.now)
     with pytest.raises(BackstayError) as raised:
         put_trust(repository, repo.root, now=repo.now, writers=())
-    assert raised.value.kind is errors.COMMIT_LOST
+    assert isinstance(raised.value, errors.CommitLost)

@@ -91,7 +91,7 @@ def test_failed_discovery_names_the_searched_locations(host: Host) -> None:
     host.write({"etc/kubernetes/manifests/etcd.yaml": "kind: ["})
     with pytest.raises(errors.BackstayError) as caught:
         reach(settings(), root=host.root, listens=nobody)
-    assert caught.value.kind is errors.NO_ETCD_FOUND
+    assert isinstance(caught.value, errors.NoEtcdFound)
     assert "/etc/kubernetes/manifests/etcd.yaml" in caught.value.details
     assert "installation-unreadable" in caught.value.why
 
@@ -113,7 +113,7 @@ def test_a_key_that_cannot_be_read_ends_it_unless_another_is_given(host: Host, m
     monkeypatch.setattr("backstay.host.discovery.HostFiles.why_unreadable", lambda files, path: denied)
     with pytest.raises(errors.BackstayError) as caught:
         reach(settings(), root=host.root, listens=nobody)
-    assert caught.value.kind is errors.CREDENTIALS_UNREADABLE
+    assert isinstance(caught.value, errors.CredentialsUnreadable)
     own = settings(ETCDCTL_CERT="/own/me.crt", ETCDCTL_KEY="/own/me.key", ETCDCTL_CACERT="/own/ca.crt")
     assert reach(own, root=host.root, listens=nobody).options.credentials.key == "/own/me.key"
 

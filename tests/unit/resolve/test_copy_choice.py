@@ -10,7 +10,7 @@ from backstay.resolve.copy_choice import SavedCopy, rank
 
 NOON = datetime(2027, 1, 4, 12, tzinfo=UTC)
 NIGHT, RESTORED = (100, "night"), (90, "restored")
-AWAY = SavedCopy(name="near", problem=errors.STORAGE_ABSENT.error("it is not mounted"))
+AWAY = SavedCopy(name="near", problem=errors.StorageAbsent("it is not mounted"))
 
 
 def saved(name: str, revision: int, minutes: int) -> SavedCopy:

@@ -73,12 +73,12 @@ def test_the_key_of_the_user_who_called_sudo_and_a_missing_mount_are_found(
     (state / "1f" / "signing.key").touch()
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     monkeypatch.setattr(pwd, "getpwnam", lambda name: SimpleNamespace(pw_dir=str(tmp_path)))
-    problem = errors.SIGNING_KEY_INVALID.error("this host has no key")
+    problem = errors.SigningKeyInvalid("this host has no key")
     hints.explain_signing_key(problem, "1f", str(tmp_path / "system"), {"SUDO_USER": "me"})
     assert f"--state-dir {state}" in problem.next_step
 
     monkeypatch.setattr(hints, "unmounted", lambda path: "/mnt/nas")
-    problem = errors.REPOSITORY_MISSING.error("no repository")
+    problem = errors.RepositoryMissing("no repository")
     hints.explain_location(problem, "/mnt/nas/etcd", may_be_new=True)
     assert "mount /mnt/nas" in problem.next_step
     assert "init" not in problem.next_step
@@ -87,7 +87,7 @@ def test_the_key_of_the_user_who_called_sudo_and_a_missing_mount_are_found(
 def test_an_ssh_key_for_a_repository_is_named(tmp_path: Path) -> None:
     key = tmp_path / "id"
     asyncssh.generate_private_key("ssh-ed25519").write_private_key(key)
-    problem = errors.KEY_UNAVAILABLE.error("cannot decrypt", why="no identity was given")
+    problem = errors.KeyUnavailable("cannot decrypt", why="no identity was given")
     tried = hints.TriedKeys(
         (str(key),), {}, None, is_given=True, has_passphrase=False, asks_services=False, has_read=False, has_asked=False
     )

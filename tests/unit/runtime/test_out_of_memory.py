@@ -14,4 +14,4 @@ def test_every_translation_of_an_os_error_reports_a_lack_of_memory() -> None:
     problem, file = OSError(errno.ENOMEM, "Cannot allocate memory"), Path("snapshot.db")
     translated = [target_error(problem, file), source_error(problem, file), describe(problem), unexpected(problem)]
     translated += [describe(MemoryError()), unexpected(MemoryError())]
-    assert {error.kind for error in translated} == {errors.MEMORY_EXHAUSTED}
+    assert {error.kind for error in translated} == {errors.MemoryExhausted.kind}

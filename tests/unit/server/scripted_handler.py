@@ -76,9 +76,7 @@ class HeldJournal:
 
     def fail(self) -> None:
         """The disk is broken."""
-        self.failure = errors.JOURNAL_STOPPED.error(
-            "the store can no longer write to its write-ahead log", why="a test"
-        )
+        self.failure = errors.JournalStopped("the store can no longer write to its write-ahead log", why="a test")
         for _, done in self.submitted[self.synced :]:
             done(self.failure)
         if self.gate is not None:

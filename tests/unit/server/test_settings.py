@@ -77,7 +77,7 @@ def test_refused_and_ineffective_settings_have_a_next_step() -> None:
 )
 def test_an_unsupported_flag_is_refused_by_name(name: str, text: str) -> None:
     found = refusal(**{name: text})
-    assert found.kind is errors.SETTING_UNSUPPORTED
+    assert isinstance(found, errors.SettingUnsupported)
     assert name in found.what
     assert found.next_step == FLAGS[name].remark
 
@@ -131,7 +131,7 @@ def test_a_flag_without_effect_is_taken_and_noted() -> None:
 )
 def test_an_unreadable_file_is_named_in_the_error(name: str, text: str) -> None:
     found = refusal(**{name: text})
-    assert found.kind is errors.SETTING_INVALID
+    assert isinstance(found, errors.SettingInvalid)
     assert found.where.endswith(name)
     assert found.why
 
@@ -146,7 +146,7 @@ def test_an_initial_cluster_of_this_member_is_accepted_and_of_several_refused_wi
     assert alone.peer_urls == ("http://10.0.0.1:2380", "http://10.0.0.2:2380")
     assert alone.cluster_token == "mine"
     several = refusal(initial_cluster="default=http://localhost:2380,other=http://10.0.0.2:2380")
-    assert several.kind is errors.SEVERAL_MEMBERS_WANTED
+    assert isinstance(several, errors.SeveralMembersWanted)
     assert "remove the other members" in several.next_step
 
 
@@ -205,9 +205,9 @@ def test_tls_needs_certificates_and_plaintext_ignores_them_aloud() -> None:
 
 def test_versions_of_tls_must_leave_one_to_speak() -> None:
     assert settings(tls_min_version="TLS1.3").tls.minimum_version == "TLS1.3"
-    assert refusal(tls_min_version="TLS1.3", tls_max_version="TLS1.2").kind is errors.SETTING_INVALID
+    assert refusal(tls_min_version="TLS1.3", tls_max_version="TLS1.2").kind is errors.SettingInvalid.kind
     suites = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
-    assert refusal(tls_min_version="TLS1.3", cipher_suites=suites).kind is errors.SETTING_INVALID
+    assert refusal(tls_min_version="TLS1.3", cipher_suites=suites).kind is errors.SettingInvalid.kind
 
 
 def test_tokens_and_passwords() -> None:
@@ -228,7 +228,7 @@ def test_tokens_and_passwords() -> None:
 def test_the_log() -> None:
     log = settings(log_level="warn", log_format="console", log_outputs="stderr,etcd.log").log
     assert (log.level, log.format, log.outputs) == (LogLevel.WARN, LogFormat.CONSOLE, ("stderr", "etcd.log"))
-    assert refusal(log_outputs="systemd/journal").kind is errors.SETTING_UNSUPPORTED
+    assert refusal(log_outputs="systemd/journal").kind is errors.SettingUnsupported.kind
 
 
 def test_flags_and_variables_add_up_and_an_unknown_variable_is_noted() -> None:
@@ -244,7 +244,7 @@ def test_flags_and_variables_add_up_and_an_unknown_variable_is_noted() -> None:
 def test_a_flag_and_a_variable_for_one_setting_are_an_error_as_in_etcd() -> None:
     with pytest.raises(BackstayError) as caught:
         gather({"name": "a"}, {"ETCD_NAME": "b"}, lambda _: b"")
-    assert caught.value.kind is errors.SETTING_INVALID
+    assert isinstance(caught.value, errors.SettingInvalid)
 
 
 def test_former_names_of_flags_are_taken() -> None:
@@ -322,7 +322,7 @@ def test_a_configuration_file_that_cannot_be_read_is_an_error(text: str) -> None
     try:
         found = from_file(text)
     except BackstayError as caught:
-        assert caught.kind is errors.SETTING_INVALID
+        assert isinstance(caught, errors.SettingInvalid)
         assert "etcd.yaml" in caught.where
     else:
         assert any("unrecognized" in each.message for each in found.notices)

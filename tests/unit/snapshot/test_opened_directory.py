@@ -129,7 +129,7 @@ def test_a_database_newer_than_its_log_opens_alone_only_when_asked_for(name: str
     directory = golden.unpack(name, tmp_path / "data")
     with pytest.raises(BackstayError) as caught:
         open_directory(directory)
-    assert caught.value.kind is errors.DIRECTORY_INCONSISTENT
+    assert isinstance(caught.value, errors.DirectoryInconsistent)
     with open_directory(directory, database_alone=True) as store:
         assert store.revision == golden.expectation(name)["servers"]["3.5.35"]["revision"]
         assert store.tail is None
@@ -192,7 +192,7 @@ def test_a_log_that_a_restore_began_is_not_the_whole_store(tmp_path: Path) -> No
     (data / "member/snap/db").unlink()
     with pytest.raises(BackstayError, match="has no database") as refused:
         open_directory(data)
-    assert refused.value.kind is errors.DIRECTORY_INCONSISTENT and "a restore created" in refused.value.why
+    assert isinstance(refused.value, errors.DirectoryInconsistent) and "a restore created" in refused.value.why
 
 
 def test_the_minimal_directory_of_a_foreign_writer_opens(tmp_path: Path) -> None:
@@ -218,7 +218,7 @@ def test_a_directory_that_a_running_etcd_holds_is_refused(held: str, tmp_path: P
         fcntl.flock(holder, fcntl.LOCK_EX)
         with pytest.raises(BackstayError) as caught:
             open_directory(directory)
-        assert caught.value.kind is errors.DIRECTORY_IN_USE
+        assert isinstance(caught.value, errors.DirectoryInUse)
 
 
 def test_the_directory_is_locked_while_it_is_read(tmp_path: Path) -> None:
@@ -245,7 +245,7 @@ def test_a_log_may_live_elsewhere(tmp_path: Path) -> None:
 
 
 def test_other_directories_are_identified(tmp_path: Path) -> None:
-    for path, kind in ((tmp_path, errors.SOURCE_UNKNOWN), (tmp_path / "absent", errors.SOURCE_NOT_FOUND)):
+    for path, kind in ((tmp_path, errors.SourceUnknown.kind), (tmp_path / "absent", errors.SourceNotFound.kind)):
         with pytest.raises(BackstayError) as caught:
             open_directory(path)
         assert caught.value.kind is kind

@@ -60,22 +60,22 @@ def test_other_buckets_are_read_by_name(store: OpenedStore) -> None:
 
 
 def test_a_missing_file_is_named_with_the_next_step(tmp_path: Path) -> None:
-    assert kind_of(tmp_path / "absent.db") is errors.SOURCE_NOT_FOUND
+    assert kind_of(tmp_path / "absent.db") is errors.SourceNotFound.kind
 
 
 def test_a_directory_is_no_snapshot_file(tmp_path: Path) -> None:
-    assert kind_of(tmp_path) is errors.SOURCE_UNKNOWN
+    assert kind_of(tmp_path) is errors.SourceUnknown.kind
 
 
 def test_a_pipe_is_refused_without_waiting_for_its_writer(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
-    assert kind_of(tmp_path / "pipe") is errors.SOURCE_UNKNOWN
+    assert kind_of(tmp_path / "pipe") is errors.SourceUnknown.kind
 
 
 @pytest.mark.parametrize("content", [b"", b"x", b"not a database" * 4000])
 def test_a_file_that_is_not_a_database_is_a_format_error(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "file").write_bytes(content)
-    assert kind_of(tmp_path / "file") is errors.FORMAT_INVALID
+    assert kind_of(tmp_path / "file") is errors.FormatInvalid.kind
 
 
 def test_a_file_that_may_not_be_read_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -83,7 +83,7 @@ def test_a_file_that_may_not_be_read_says_so(tmp_path: Path, monkeypatch: pytest
         raise PermissionError(13, "Permission denied", str(path))
 
     monkeypatch.setattr(os, "open", refuse)
-    assert kind_of(tmp_path / "file") is errors.SOURCE_UNREADABLE
+    assert kind_of(tmp_path / "file") is errors.SourceUnreadable.kind
 
 
 def test_a_database_that_a_running_etcd_holds_is_refused_when_asked_for(tmp_path: Path) -> None:
@@ -93,7 +93,7 @@ def test_a_database_that_a_running_etcd_holds_is_refused_when_asked_for(tmp_path
         fcntl.flock(holder, fcntl.LOCK_EX)
         with pytest.raises(BackstayError) as caught:
             open_file(path, refuse_in_use=True)
-        assert caught.value.kind is errors.DIRECTORY_IN_USE
+        assert isinstance(caught.value, errors.DirectoryInUse)
         with open_file(path) as opened:
             assert opened.revision > 1
 

@@ -128,7 +128,7 @@ def test_an_encrypted_snapshot_asks_for_its_identity(tmp_path: Path) -> None:
     (tmp_path / "a.db.age").write_bytes(_sealed(SNAPSHOT))
     with pytest.raises(BackstayError) as raised:
         open_file(tmp_path / "a.db.age")
-    assert raised.value.kind is errors.DECRYPTION_FAILED
+    assert isinstance(raised.value, errors.DecryptionFailed)
     assert "--identity" in raised.value.next_step
 
 
@@ -161,7 +161,7 @@ def test_a_damaged_archive_is_a_bad_file_and_not_a_failing_disk(name: str, tmp_p
     (tmp_path / name).write_bytes(ARCHIVES[name])
     with pytest.raises(BackstayError) as raised:
         open_file(tmp_path / name)
-    assert raised.value.kind is errors.BACKUP_UNPACKABLE
+    assert isinstance(raised.value, errors.BackupUnpackable)
 
 
 def test_a_small_file_cannot_fill_the_disk(tmp_path: Path) -> None:

@@ -201,7 +201,7 @@ def test_a_bump_that_leaves_no_revisions_to_write_is_refused(source: Path, tmp_p
     for bump in ((1 << 63) - 1, (1 << 63) - 1 - 242):
         with pytest.raises(BackstayError) as caught:
             restore_one(source, tmp_path / "data", Changes(bump=bump))
-        assert caught.value.kind is errors.USAGE
+        assert isinstance(caught.value, errors.Usage)
         assert not (tmp_path / "data").exists()
     assert restore_one(source, tmp_path / "data", Changes(bump=1 << 62)).plan.bump == 1 << 62
 
@@ -259,14 +259,14 @@ def test_the_log_can_live_elsewhere(source: Path, tmp_path: Path) -> None:
 
 
 DAMAGED = {
-    "01-truncated-at-page": errors.TRAILER_MISSING,
-    "02-truncated-with-odd-length": errors.TRAILER_MISSING,
-    "05-flip-in-value": errors.TRAILER_MISMATCH,
-    "07-no-trailer": errors.TRAILER_MISSING,
-    "08-wrong-trailer": errors.TRAILER_MISMATCH,
-    "10-both-metas-invalid": errors.FORMAT_INVALID,
-    "14b-hot-copy-plausible": errors.TRAILER_MISSING,
-    "15-revision-gap": errors.SNAPSHOT_INVALID,
+    "01-truncated-at-page": errors.TrailerMissing.kind,
+    "02-truncated-with-odd-length": errors.TrailerMissing.kind,
+    "05-flip-in-value": errors.TrailerMismatch.kind,
+    "07-no-trailer": errors.TrailerMissing.kind,
+    "08-wrong-trailer": errors.TrailerMismatch.kind,
+    "10-both-metas-invalid": errors.FormatInvalid.kind,
+    "14b-hot-copy-plausible": errors.TrailerMissing.kind,
+    "15-revision-gap": errors.SnapshotInvalid.kind,
 }
 
 
@@ -279,13 +279,13 @@ def test_damaged_snapshots_are_refused_and_leave_nothing(name: str, tmp_path: Pa
 @pytest.mark.parametrize("name", ["03-flip-in-leaf-element", "09-swapped-keys", "14-hot-copy-torn", "15-revision-gap"])
 def test_skipping_the_hash_check_does_not_skip_the_others(name: str, tmp_path: Path) -> None:
     (tmp_path / "damaged.db").write_bytes(golden.damaged(name))
-    problem = refused(errors.SNAPSHOT_INVALID, tmp_path / "damaged.db", tmp_path, skip_hash_check=True)
+    problem = refused(errors.SnapshotInvalid.kind, tmp_path / "damaged.db", tmp_path, skip_hash_check=True)
     assert "snapshot verify" in problem.next_step
 
 
 def test_a_plausible_hot_copy_is_refused_even_without_the_hash(tmp_path: Path) -> None:
     (tmp_path / "damaged.db").write_bytes(golden.damaged("14b-hot-copy-plausible"))
-    refused(errors.SNAPSHOT_INVALID, tmp_path / "damaged.db", tmp_path, skip_hash_check=True)
+    refused(errors.SnapshotInvalid.kind, tmp_path / "damaged.db", tmp_path, skip_hash_check=True)
 
 
 def test_a_file_without_the_hash_is_restored_when_its_owner_says_so(tmp_path: Path) -> None:
@@ -296,17 +296,17 @@ def test_a_file_without_the_hash_is_restored_when_its_owner_says_so(tmp_path: Pa
 
 def test_the_database_of_a_data_directory_is_recognised(tmp_path: Path) -> None:
     directory = golden.unpack("3.5.35/killed", tmp_path / "killed")
-    problem = refused(errors.TRAILER_MISSING, directory / "member" / "snap" / "db", tmp_path)
+    problem = refused(errors.TrailerMissing.kind, directory / "member" / "snap" / "db", tmp_path)
     assert f"restore the whole directory: specify `{directory}` instead" in problem.next_step
     older = shutil.copy(directory / "member" / "snap" / "db", directory / "member" / "snap" / "db.monday")
-    problem = refused(errors.TRAILER_MISSING, Path(older), tmp_path)
+    problem = refused(errors.TrailerMissing.kind, Path(older), tmp_path)
     assert "restore the whole directory" not in problem.next_step, "the directory has another database"
 
 
 def test_an_existing_target_is_never_changed(source: Path, tmp_path: Path) -> None:
     (tmp_path / "data").mkdir()
     (tmp_path / "data" / "precious").write_bytes(b"1")
-    refused(errors.TARGET_EXISTS, source, tmp_path)
+    refused(errors.TargetExists.kind, source, tmp_path)
     assert (tmp_path / "data" / "precious").read_bytes() == b"1"
     shutil.rmtree(tmp_path / "data")
     (tmp_path / "log").mkdir()
@@ -324,7 +324,7 @@ def test_too_little_space_is_reported_before_anything_is_written(
 ) -> None:
     nearly_full = SimpleNamespace(f_files=0, f_bavail=2, f_frsize=4096, f_blocks=1000)
     monkeypatch.setattr(os, "statvfs", lambda path: nearly_full)
-    problem = refused(errors.TARGET_FULL, source, tmp_path)
+    problem = refused(errors.TargetFull.kind, source, tmp_path)
     assert " 8.2 kB are free" in problem.why
     assert not (tmp_path / "data").exists()
 
@@ -343,7 +343,7 @@ def test_the_roots_of_volumes_are_filled_though_they_hold_lost_and_found(source:
     assert sorted(path.name for path in (tmp_path / "log").iterdir()) == [LOG_NAME, "lost+found"]
     with open_directory(tmp_path / "data", wal_directory=tmp_path / "log") as store:
         assert not store.findings
-    problem = refused(errors.TARGET_EXISTS, source, tmp_path)
+    problem = refused(errors.TargetExists.kind, source, tmp_path)
     assert "it contains lost+found and 1 more" in problem.why
 
 
@@ -373,7 +373,7 @@ def test_a_larger_file_is_hashed_beside_the_restore_and_a_wrong_hash_refused(tmp
                 continue
             with pytest.raises(BackstayError) as raised:
                 restore(store, plan, one, target, disk=LocalDisk(), progress=SilentProgress(), digest=beside)
-            assert raised.value.kind is errors.TRAILER_MISMATCH
+            assert isinstance(raised.value, errors.TrailerMismatch)
     assert (tmp_path / "good/member").is_dir() and not (tmp_path / "bad").exists()
 
 
@@ -387,7 +387,7 @@ def test_a_damaged_file_that_was_changed_is_called_changed(source: Path) -> None
         pytest.raises(BackstayError) as raised,
     ):
         examine(store, skip_hash_check=False, progress=SilentProgress(), digest=beside)
-    assert raised.value.kind is errors.TRAILER_MISMATCH
+    assert isinstance(raised.value, errors.TrailerMismatch)
     assert raised.value.what.startswith(f"expected sha256 [{content[-32]} ")
 
 
@@ -405,7 +405,7 @@ def test_a_disk_without_room_is_named_before_anything_is_written(
     monkeypatch.setattr("backstay.durable.free_space.free_bytes", lambda _: 1000)
     with pytest.raises(BackstayError) as raised:
         restore_one(source, tmp_path / "new" / "data")
-    assert raised.value.kind is errors.TARGET_FULL and not (tmp_path / "new").exists()
+    assert isinstance(raised.value, errors.TargetFull) and not (tmp_path / "new").exists()
 
 
 def test_a_source_that_is_refused_is_closed(source: Path, monkeypatch: pytest.MonkeyPatch) -> None:

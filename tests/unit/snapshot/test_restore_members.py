@@ -44,7 +44,7 @@ def test_a_name_may_come_with_several_urls() -> None:
 def test_an_invalid_cluster_is_refused_with_etcds_message(initial_cluster: str, what: str) -> None:
     with pytest.raises(BackstayError) as caught:
         new_cluster(initial_cluster)
-    assert caught.value.kind is errors.MEMBERSHIP_INVALID
+    assert isinstance(caught.value, errors.MembershipInvalid)
     assert caught.value.what == what
 
 

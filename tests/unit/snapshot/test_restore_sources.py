@@ -42,7 +42,7 @@ def test_a_truncated_file_is_distinguished_from_a_file_without_a_hash(source: Pa
         missing = store.database.missing_bytes
     with pytest.raises(BackstayError) as raised:
         open_source(source, skip_hash_check=False)
-    assert raised.value.kind is errors.TRAILER_MISSING and missing > 0 and str(missing) in raised.value.why
+    assert isinstance(raised.value, errors.TrailerMissing) and missing > 0 and str(missing) in raised.value.why
 
 
 def test_a_wrong_hash_is_not_compared_if_the_user_says_so(tmp_path: Path) -> None:
@@ -75,7 +75,7 @@ def test_warnings_and_damage_that_a_restore_repairs_refuse_no_source(tmp_path: P
     _refuse_damaged(tmp_path, [warning, repaired])
     with pytest.raises(BackstayError) as raised:
         _refuse_damaged(tmp_path, [warning, Finding("other", Severity.ERROR, "page 4", "it is wrong", "copy it")])
-    assert raised.value.kind is errors.SNAPSHOT_INVALID
+    assert isinstance(raised.value, errors.SnapshotInvalid)
 
 
 def test_leases_that_keys_need_and_a_source_lacks_are_listed_in_order(tmp_path: Path) -> None:

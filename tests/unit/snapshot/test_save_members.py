@@ -56,7 +56,7 @@ def test_the_copied_member_does_not_answer_for_another_that_publishes_the_same_a
 def test_a_member_that_does_not_confirm_its_own_file_is_refused(tmp_path: Path) -> None:
     with pytest.raises(BackstayError) as caught:
         saved(tmp_path, own=answering(CONTENT, offset=1))
-    assert caught.value.kind is errors.SNAPSHOT_INVALID
+    assert isinstance(caught.value, errors.SnapshotInvalid)
     assert str(REVISION) in caught.value.why
     assert list(tmp_path.iterdir()) == []
 
@@ -65,7 +65,7 @@ def test_a_diverged_member_is_named_and_nothing_is_kept(tmp_path: Path) -> None:
     odd = answering(CONTENT, member_id=OTHER_ID, offset=1)
     with pytest.raises(BackstayError) as caught:
         saved(tmp_path, others=(odd,))
-    assert caught.value.kind is errors.MEMBERS_DISAGREE
+    assert isinstance(caught.value, errors.MembersDisagree)
     assert odd.endpoint in caught.value.where
     assert "--skip-other-members" in caught.value.next_step
     assert list(tmp_path.iterdir()) == []
@@ -104,7 +104,7 @@ def test_a_member_that_has_compacted_since_is_compared_at_its_compact_revision(a
 
 def test_a_member_that_has_compacted_beyond_the_file_cannot_be_compared(tmp_path: Path) -> None:
     def compacted(revision: Revision) -> HashKV:
-        raise errors.REVISION_COMPACTED.error("compacted", why="mvcc: required revision has been compacted")
+        raise errors.RevisionCompacted("compacted", why="mvcc: required revision has been compacted")
 
     report = saved(tmp_path, own=replace(answering(CONTENT), ask=compacted))
     assert report.comparisons[0].verdict is Verdict.NOT_COMPARED
@@ -118,7 +118,7 @@ def test_a_member_that_lags_is_waited_for(tmp_path: Path) -> None:
     def late(revision: Revision) -> HashKV:
         asked.append(revision)
         if len(asked) < 5:
-            raise errors.REVISION_FUTURE.error("future")
+            raise errors.RevisionFuture("future")
         return honest.ask(revision)
 
     report = saved(tmp_path, others=(replace(honest, ask=late),))
@@ -127,7 +127,7 @@ def test_a_member_that_lags_is_waited_for(tmp_path: Path) -> None:
 
 def test_a_member_that_never_catches_up_is_a_note(tmp_path: Path) -> None:
     def behind(revision: Revision) -> HashKV:
-        raise errors.REVISION_FUTURE.error("future", why="mvcc: required revision is a future revision")
+        raise errors.RevisionFuture("future", why="mvcc: required revision is a future revision")
 
     report = saved(tmp_path, others=(replace(answering(CONTENT, member_id=OTHER_ID), ask=behind),))
     assert report.comparisons[1].verdict is Verdict.NOT_COMPARED

@@ -34,18 +34,18 @@ def test_an_existing_target_is_refused(tmp_path: Path) -> None:
     (tmp_path / "there.db").write_text("")
     (tmp_path / "dangling.db").symlink_to(tmp_path / "nowhere")
     for name in ("there.db", "dangling.db"):
-        refused(tmp_path / name, 0, errors.TARGET_EXISTS)
+        refused(tmp_path / name, 0, errors.TargetExists.kind)
 
 
 def test_a_directory_that_is_missing_is_named_with_the_command_that_makes_it(tmp_path: Path) -> None:
-    problem = refused(tmp_path / "absent" / "saved.db", 0, errors.TARGET_UNWRITABLE)
+    problem = refused(tmp_path / "absent" / "saved.db", 0, errors.TargetUnwritable.kind)
     assert f"mkdir -p {tmp_path / 'absent'}" in problem.next_step
 
 
 def test_a_directory_without_permission_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     # Asked of the operating system, because root, who runs tests in containers, may write everywhere.
     monkeypatch.setattr(os, "access", lambda path, mode: False)
-    refused(tmp_path / "saved.db", 0, errors.TARGET_UNWRITABLE)
+    refused(tmp_path / "saved.db", 0, errors.TargetUnwritable.kind)
 
 
 def test_a_file_system_that_does_not_count_is_not_called_full(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -57,7 +57,7 @@ def test_a_file_system_that_does_not_count_is_not_called_full(tmp_path: Path, mo
 def test_too_little_room_says_how_much_is_needed_and_how_much_is_free(tmp_path: Path) -> None:
     with pytest.raises(BackstayError) as caught:
         check_target(tmp_path / "saved.db", 3_200_000_000, free_bytes=lambda _: 1_000_000)
-    assert caught.value.kind is errors.TARGET_FULL
+    assert isinstance(caught.value, errors.TargetFull)
     assert "3.2 GB" in caught.value.why
     assert "1.0 MB" in caught.value.why
 
@@ -85,4 +85,4 @@ def test_the_database_of_an_etcd_is_no_snapshot_that_may_be_replaced(tmp_path: P
     for directory in ("member/snap", "elsewhere"):
         with pytest.raises(BackstayError) as refusal:
             check_target(tmp_path / directory / "db", 0, replaces=True)
-        assert refusal.value.kind is errors.TARGET_EXISTS
+        assert isinstance(refusal.value, errors.TargetExists)

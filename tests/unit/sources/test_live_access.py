@@ -40,9 +40,9 @@ class RestrictedEtcd:
         wanted = key_range(key, range_end)
         readable = [each for role in ROLES.values() for each in role if each.kind is not PermissionType.WRITE]
         if not RangeSet(key_range(each.key, each.range_end) for each in readable).covers(wanted):
-            raise errors.PERMISSION_DENIED.error("etcd's access control refused KV/Range")
+            raise errors.PermissionDenied("etcd's access control refused KV/Range")
         if 0 < revision < 4:
-            raise errors.REVISION_COMPACTED.error("compacted")
+            raise errors.RevisionCompacted("compacted")
         found = [KeyValue(each, b"1", Revision(4), Revision(4), 1, LeaseId(0)) for each in KEYS if wanted.holds(each)]
         return RangeResult(HEADER, tuple(found), more=False, count=len(found))
 
@@ -78,13 +78,13 @@ def test_a_command_that_needs_every_key_still_fails() -> None:
     assert opened.revision == 7
     with pytest.raises(errors.BackstayError) as caught:
         names(opened)
-    assert caught.value.kind is errors.PERMISSION_DENIED
+    assert isinstance(caught.value, errors.PermissionDenied)
 
 
 def test_without_a_user_name_the_error_of_etcd_stays() -> None:
     with pytest.raises(errors.BackstayError) as caught:
         assert source("").revision
-    assert caught.value.kind is errors.PERMISSION_DENIED
+    assert isinstance(caught.value, errors.PermissionDenied)
 
 
 def test_a_range_that_is_no_prefix_is_named_with_both_ends() -> None:

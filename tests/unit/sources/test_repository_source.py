@@ -93,7 +93,7 @@ def test_a_revision_within_the_history_is_the_newest_where_it_was_chosen() -> No
         assert source.count(ALL) == (1, 1)
         with pytest.raises(BackstayError) as raised:
             source.get(b"a", Revision(4))
-        assert raised.value.kind is errors.REVISION_FUTURE
+        assert isinstance(raised.value, errors.RevisionFuture)
 
 
 def test_a_point_without_an_identity_is_refused_as_sealed() -> None:
@@ -102,7 +102,7 @@ def test_a_point_without_an_identity_is_refused_as_sealed() -> None:
     repo.back_up(cluster)
     with pytest.raises(BackstayError) as raised:
         open_point(repo.repository(readable=False))
-    assert raised.value.kind is errors.KEY_UNAVAILABLE
+    assert isinstance(raised.value, errors.KeyUnavailable)
 
 
 def test_an_object_swept_during_a_read_is_not_reported_as_missing() -> None:
@@ -122,14 +122,14 @@ def test_an_object_swept_during_a_read_is_not_reported_as_missing() -> None:
         try:
             assert read(StoreWithEvents(repo.store, at, repo.sweep)) == count
         except BackstayError as problem:
-            assert problem.kind is errors.SWEPT_MEANWHILE
+            assert isinstance(problem, errors.SweptMeanwhile)
             overtaken += 1
     assert overtaken
     (run, *_) = repo.catalogue().points[-1].runs
     repo.store.delete(run.name)
     with pytest.raises(BackstayError) as damage:
         read(StoreWithEvents(repo.store, 0, nothing))
-    assert damage.value.kind is errors.OBJECT_MISSING
+    assert isinstance(damage.value, errors.ObjectMissing)
 
 
 @pytest.mark.parametrize("seed", range(4))

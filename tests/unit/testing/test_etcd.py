@@ -123,11 +123,11 @@ def test_a_variable_for_etcd_in_the_users_environment_changes_nothing(monkeypatc
 def test_a_store_that_does_not_start_says_why() -> None:
     with Etcd() as first, pytest.raises(BackstayError) as caught:
         Etcd(first.data_dir).start()
-    assert caught.value.kind is errors.STORE_NOT_STARTED
+    assert isinstance(caught.value, errors.StoreNotStarted)
     assert "in use" in caught.value.why
     with Etcd(in_process=True) as first, pytest.raises(BackstayError) as caught:
         Etcd(first.data_dir, in_process=True).start()
-    assert caught.value.kind is errors.DIRECTORY_IN_USE
+    assert isinstance(caught.value, errors.DirectoryInUse)
 
 
 def test_a_store_that_does_not_start_leaves_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

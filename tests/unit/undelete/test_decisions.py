@@ -24,7 +24,7 @@ from backstay.undelete.request import RestoreRequest
 from backstay.undelete.whole_accident import covers, may_widen, steps_beyond, widened
 
 NOON = datetime(2027, 1, 4, 12, tzinfo=UTC)
-LOCKED = errors.KEY_UNAVAILABLE.error("it needs a key")
+LOCKED = errors.KeyUnavailable("it needs a key")
 NOTHING = StateChoice(likely=WholeState(at="newest", time=None, backup_time=NOON))
 
 

@@ -37,7 +37,7 @@ _TLS_PORT = 465
 
 
 def send(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:
-    """Send `message`. Raises `ALERT_UNSENT`."""
+    """Send `message`. Raises `AlertUnsent`."""
     if receiver.hook:
         _deliver_with_timeout(receiver, partial(_post, receiver, message, environment))
     elif receiver.command:
@@ -153,7 +153,7 @@ def _connect(host: str, port: int) -> smtplib.SMTP:
 
 
 def _unsent_error(receiver: Receiver, why: str) -> errors.BackstayError:
-    return errors.ALERT_UNSENT.error("the alert was not sent", where=str(receiver), why=_masked(why, receiver))
+    return errors.AlertUnsent("the alert was not sent", where=str(receiver), why=_masked(why, receiver))
 
 
 def _masked(text: str, receiver: Receiver) -> str:

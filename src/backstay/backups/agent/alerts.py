@@ -279,7 +279,7 @@ class Alarm:
     ) -> bool:
         """Send the message that is due, and return whether there was one. `trouble` is None if there is no news.
 
-        `is_alone` is false if another cluster with the same receiver has a trouble. Raises `ALERT_UNSENT`; then the next call
+        `is_alone` is false if another cluster with the same receiver has a trouble. Raises `AlertUnsent`; then the next call
         tries again.
         """
         state = self.last if trouble is None else self.note(trouble, now, sent_elsewhere)

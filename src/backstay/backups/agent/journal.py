@@ -213,7 +213,7 @@ class RunJournal:
     def lock(self, *, is_maintainer: bool = False, waits: bool = False) -> Iterator[None]:
         """Hold the lock.
 
-        Raises `RUN_AT_WORK` if another run holds it, unless this one `waits`. If the disk is full or read-only, the block runs
+        Raises `RunAtWork` if another run holds it, unless this one `waits`. If the disk is full or read-only, the block runs
         without a lock.
         """
         descriptor = self._lock(self._paths.lock(is_maintainer=is_maintainer), waits=waits)
@@ -227,7 +227,7 @@ class RunJournal:
     def lock_service(self, configuration: Path, *, is_maintainer: bool = False) -> Iterator[None]:
         """Hold the lock of a command that makes all backups of `configuration` from now on.
 
-        Raises `RUN_AT_WORK` if another one does that. Another configuration may have other places for the same cluster.
+        Raises `RunAtWork` if another one does that. Another configuration may have other places for the same cluster.
         """
         own = hashlib.sha256(os.fsencode(configuration.resolve())).hexdigest()[:16]
         try:

@@ -36,7 +36,7 @@ def series_beside(path: Path) -> frozenset[str]:
 
 
 def write_textfile(disk: Disk, path: Path, text: str) -> None:
-    """Replace the file. Raises `METRICS_UNSENT`."""
+    """Replace the file. Raises `MetricsUnsent`."""
     try:
         held = hold_file(disk, path.parent, _MODE, name=path.name)
         try:
@@ -51,13 +51,13 @@ def write_textfile(disk: Disk, path: Path, text: str) -> None:
             os.close(held.descriptor)
         disk.sync_directory(path.parent)
     except OSError as problem:
-        raise errors.METRICS_UNSENT.error(
+        raise errors.MetricsUnsent(
             "the file with the metrics could not be written", where=str(path), why=problem.strerror or str(problem)
         ) from problem
 
 
 def update_textfile(disk: Disk, path: Path, change: Callable[[str], str]) -> None:
-    """Replace the file with the result of `change` for its text, which is empty if it cannot be read. Raises `METRICS_UNSENT`."""
+    """Replace the file with the result of `change` for its text, which is empty if it cannot be read. Raises `MetricsUnsent`."""
     try:
         text = path.read_text(encoding="utf-8")
     except OSError, ValueError:
@@ -68,7 +68,7 @@ def update_textfile(disk: Disk, path: Path, change: Callable[[str], str]) -> Non
 def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace: bool = True) -> None:
     """Send metrics to a Pushgateway, under job `backstay` and `groups`.
 
-    `replace` deletes the other metrics of the group. Raises `METRICS_UNSENT`. The address may contain a user and a password; they
+    `replace` deletes the other metrics of the group. Raises `MetricsUnsent`. The address may contain a user and a password; they
     are never shown.
     """
     try:
@@ -76,9 +76,9 @@ def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace:
         host = parts.hostname or ""
         port = parts.port
     except ValueError as problem:
-        raise errors.METRICS_UNSENT.error("the address of the Pushgateway is invalid", why=str(problem)) from problem
+        raise errors.MetricsUnsent("the address of the Pushgateway is invalid", why=str(problem)) from problem
     if parts.scheme not in ("http", "https") or not host:
-        raise errors.METRICS_UNSENT.error(
+        raise errors.MetricsUnsent(
             "the address of the Pushgateway is invalid",
             where=host,
             why="the address must look like http://pushgateway:9091",
@@ -100,11 +100,9 @@ def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace:
     try:
         response = send_once(connection, "PUT" if replace else "POST", path, text.encode(), headers, limit=200)
     except HTTP_FAILURES as problem:
-        raise errors.METRICS_UNSENT.error(
+        raise errors.MetricsUnsent(
             "the metrics could not be sent to the Pushgateway", where=where, why=str(problem)
         ) from problem
     if not 200 <= response.status < 300:
         reply = response.body.decode("utf-8", "replace").strip()
-        raise errors.METRICS_UNSENT.error(
-            "the Pushgateway refused the metrics", where=where, why=f"{response.status} {reply}"
-        )
+        raise errors.MetricsUnsent("the Pushgateway refused the metrics", where=where, why=f"{response.status} {reply}")

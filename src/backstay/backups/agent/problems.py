@@ -27,7 +27,7 @@ class Problem:
     def of_error(cls, error: errors.BackstayError, copy: str = "") -> Problem:
         """The problem that `error` describes."""
         # A storage that is down refuses one connection and lets the next one wait. That is one problem.
-        kind = errors.STORAGE_UNREACHABLE if error.kind is errors.COPY_LATE else error.kind
+        kind = errors.StorageUnreachable.kind if isinstance(error, errors.CopyLate) else error.kind
         return cls(copy=copy, code=kind.code, evidence=str(error), remedy=error.next_step)
 
     @classmethod

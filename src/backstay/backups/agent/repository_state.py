@@ -204,7 +204,7 @@ def read_heads(repository: Repository, now: datetime, cluster: str = "", lineage
 
     All lineages are read backwards together, unless one `lineage` is named. So the commits that have followed the end of an old
     lineage for months are not read.
-    Damaged manifests are skipped. Raises `REPOSITORY_NEWER`, and the store's own errors.
+    Damaged manifests are skipped. Raises `RepositoryNewer`, and the store's own errors.
     """
     listed = listed_manifests(repository, f"{lineage}/" if lineage else "")
     tagged = cache(partial(tagged_as_extra, repository))

@@ -195,7 +195,7 @@ class ClusterStatus:
         """The findings that rule out OK, the most urgent first. A rebuilt machine or an unread storage may explain the others."""
 
         def urgency(finding: Finding) -> tuple[bool, bool, bool, Severity, bool, bool]:
-            is_rebuilt = self.causes.get(finding) == Cause(errors.RECOVERY_UNFINISHED.code)
+            is_rebuilt = self.causes.get(finding) == Cause(errors.RecoveryUnfinished.kind.code)
             is_loss = finding.code == HISTORY_BREAK.code and not isinstance(finding, Suspicion)
             is_unread = finding.code in (COPY_TAMPERED.code, COPY_UNREACHABLE.code)
             is_news = finding.code in (HISTORY_BREAK.code, ATTEMPT_FAILED.code)
@@ -532,7 +532,7 @@ def _attempts_finding(copy: CopyStatus, attempts: FailedAttempts) -> Finding:
     if attempts.count > 1:
         evidence = f"{evidence}; at least {attempts.count} attempts in a row have failed"
     again = "run `backstay run --now --cluster NAME` to try again and see the details. {}"
-    if kind is errors.ENDPOINT_UNREACHABLE:
+    if kind is errors.EndpointUnreachable.kind:
         again = "run `sudo backstay doctor` on etcd's host, and then `backstay run --now --cluster NAME`. {}"
     remedy = _absence_remedy(copy) or ("" if kind is None else advice(again, kind.meaning))
     return ATTEMPT_FAILED.at(copy.name, evidence, remedy=remedy)

@@ -193,7 +193,7 @@ class TimerArchive:
         for name, result in results.items():
             is_unchanged = look.revision == before[name].revision and not before[name].paused
             has_failed = (
-                bool(result.paused) if isinstance(result, ArchiveReport) else result.kind is not errors.RUN_AT_WORK
+                bool(result.paused) if isinstance(result, ArchiveReport) else not isinstance(result, errors.RunAtWork)
             )
             if is_unchanged and has_failed and name not in self._ended:
                 results[name] = replace(before[name], until=look.time)  # no change is waiting, so none is at risk
@@ -339,7 +339,7 @@ class TimerArchive:
 
     @contextmanager
     def _only_one(self, copy: RepositoryCopy) -> Iterator[None]:
-        """While a share hangs, a service must not leave one more thread behind in each run. Raises `RUN_AT_WORK`."""
+        """While a share hangs, a service must not leave one more thread behind in each run. Raises `RunAtWork`."""
         descriptor = lock_file(StateDirectory(self.state).cluster(copy.cluster).archive_lock(copy.name))
         try:
             yield

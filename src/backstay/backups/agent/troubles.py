@@ -53,7 +53,7 @@ from backstay.snapshot.verify import Level
 from backstay.text.values import span_text
 
 Problems = Iterator[Problem]
-INTERRUPTED = errors.INTERRUPTED.code
+INTERRUPTED = errors.Interrupted.kind.code
 """The code of a run that has ended during its maintenance."""
 _ALERT_OF = {CHECKS: Alert.CHECKS, MAINTENANCE: Alert.CHECKS, PROMISES: Alert.PROMISES, RETENTION: Alert.RETENTION}
 """The alerts that have news only after a backup or a check. Meanwhile, the verdict reports their findings."""

@@ -62,7 +62,7 @@ class DeletionPlan:
 
 
 def plan_deletion(place: Place, copies: Sequence[BackupCopy], now: datetime, progress: Progress) -> DeletionPlan:
-    """Changes nothing. Raises the errors of the storage, and `SIGNING_KEY_INVALID`."""
+    """Changes nothing. Raises the errors of the storage, and `SigningKeyInvalid`."""
     place.require_may_delete()
     cluster = copies[0].cluster
     ids = {copy.id for copy in copies}

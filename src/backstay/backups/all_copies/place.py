@@ -67,7 +67,7 @@ class Place(Protocol):
         """Let one of the `uncompared` backups expire."""
 
     def require_may_delete(self) -> None:
-        """Raise `SIGNING_KEY_INVALID` unless this host may mark backups."""
+        """Raise `SigningKeyInvalid` unless this host may mark backups."""
 
     def before_losses(self, cluster: str) -> Collection[str]:
         """The ids of the backups that have no hold, although data seems to be lost after them."""

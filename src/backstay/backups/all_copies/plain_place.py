@@ -53,11 +53,11 @@ class PlainPlace:
         return LastBackups(self.state_directory, cluster, self.destination.store.location, LocalDisk())
 
     def require_present(self, clusters: Iterable[str]) -> None:
-        """Raise `STORAGE_ABSENT` if the files of these `clusters` have vanished: a share that is not mounted still has them."""
+        """Raise `StorageAbsent` if the files of these `clusters` have vanished: a share that is not mounted still has them."""
         store = self.destination.store
         names = [blob.name for blob in store.list(PREFIX)]
         if any(vanished_findings(self.name, names, self._last_backups(cluster)) for cluster in clusters):
-            raise errors.STORAGE_ABSENT.error(
+            raise errors.StorageAbsent(
                 "none of the backups that this host has stored is there",
                 where=store.location,
                 why="its disk or share may not be mounted",

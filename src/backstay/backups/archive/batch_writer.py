@@ -157,7 +157,7 @@ class Cutter:
     def follow_trust(self, tail: Tail | None) -> None:
         """After a change of trust, write the unsent batches again with the present keys.
 
-        Raises `WRITER_REVOKED` or `SIGNING_KEY_INVALID` if the repository does not trust the key of this host.
+        Raises `WriterRevoked` or `SigningKeyInvalid` if the repository does not trust the key of this host.
         """
         if self._sender.held is None and self._repository.trust.number == self._trust:
             return

@@ -144,7 +144,7 @@ class Follower:
         """Follow the cluster until `is_over` returns true. It is called before each step.
 
         `report` is called with the status after each step. After an error of etcd or of the storage, the step is repeated, and the
-        status has the error until changes can be read again. Raises `WRITER_REVOKED`.
+        status has the error until changes can be read again. Raises `WriterRevoked`.
         """
         while not is_over():
             try:
@@ -189,7 +189,7 @@ class Follower:
     def check_history(self, seconds: float) -> None:
         """Check that etcd continues the archive of this host, without archiving new changes.
 
-        Raises `HistoryEndsError` as `catch_up` does, and the errors of etcd. `MEMBER_LAGS` means that `seconds` did not suffice.
+        Raises `HistoryEndsError` as `catch_up` does, and the errors of etcd. `MemberLags` means that `seconds` did not suffice.
         """
         self._members.require_continued(self._resume().end, seconds)
 
@@ -259,7 +259,7 @@ class Follower:
         self._state = State.BACKING_UP
         now = self._clock.monotonic()
         if now < self._next_backup_at:
-            raise errors.ARCHIVE_STOPPED.error(
+            raise errors.ArchiveStopped(
                 "the archive of changes has stopped; it continues after the next backup, which backstay makes automatically",
                 why=self._backup_failure or reason,
             )

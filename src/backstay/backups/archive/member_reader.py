@@ -75,8 +75,8 @@ class Members(Closing):
     def read(self, end: End, seconds: float) -> Changes | None:
         """The changes after `end` that arrive within `seconds`, a few MiB at most. None until etcd has proven its history.
 
-        Raises `HistoryEndsError` if etcd has another history or has compacted `end`, `MEMBER_LAGS` if this member does not
-        send its changes in time, `EVENTS_WRONG`, and the errors of the client.
+        Raises `HistoryEndsError` if etcd has another history or has compacted `end`, `MemberLags` if this member does not
+        send its changes in time, `EventsWrong`, and the errors of the client.
         """
         try:
             return self._read(end, seconds)
@@ -98,11 +98,11 @@ class Members(Closing):
             raise
 
     def require_continued(self, end: End, seconds: float) -> None:
-        """Check that etcd's history contains `end`. Raises as `read` does, and `MEMBER_LAGS` if that takes more than `seconds`."""
+        """Check that etcd's history contains `end`. Raises as `read` does, and `MemberLags` if that takes more than `seconds`."""
         deadline = self._clock.monotonic() + seconds
         while self.read(end, self._intervals.poll) is None:
             if self._clock.monotonic() >= deadline:
-                raise errors.MEMBER_LAGS.error(f"etcd did not send revision {end.revision} within {seconds:g} seconds")
+                raise errors.MemberLags(f"etcd did not send revision {end.revision} within {seconds:g} seconds")
 
     def watch_from_now(self) -> None:
         """Begin to read before a backup is made, so that no second and no revision after its snapshot is missed."""
@@ -201,7 +201,7 @@ class Members(Closing):
             self._close_watch()  # `backstay serve` ends a sealed watch without a message (see `WatchRequest`)
         elif now - since >= timeout:
             what = f"etcd did not send the changes up to revision {newest} within {timeout:g} seconds"
-            watch.end(errors.MEMBER_LAGS.error(what, why=f"the last revision that etcd sent is {reached}"))
+            watch.end(errors.MemberLags(what, why=f"the last revision that etcd sent is {reached}"))
             self._patience_seconds = min(2 * self._patience_seconds, _MOST_PATIENCE_SECONDS)
 
     def _open(self, start: int, *, follows_snapshot: bool = False) -> Watch:

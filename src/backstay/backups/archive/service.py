@@ -258,7 +258,7 @@ def opened_follower(
 
     The spool holds at most `most_bytes`. `options` may be open `Members`, whose watch then outlives this follower.
 
-    Raises `RUN_AT_WORK` if another process follows the cluster, and the errors of the state directory.
+    Raises `RunAtWork` if another process follows the cluster, and the errors of the state directory.
     """
     directory = archive_directory(state.directory, cluster)
     with translated(directory):

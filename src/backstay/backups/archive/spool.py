@@ -91,7 +91,7 @@ class Spool:
     def add(self, name: str, written: WrittenRun, epoch: EpochKey | None, trust: int) -> None:
         """Store a batch durably. `epoch` is its key, which was made under the trust document `trust`.
 
-        Raises `TARGET_FULL`.
+        Raises `TargetFull`.
         """
         step = (
             "make room on this disk, or move the state directory to another one, and set `state_dir` in backstay.toml"
@@ -125,11 +125,11 @@ class Spool:
         return chain[::-1]
 
     def open(self, entry: Entry) -> Batch:
-        """Open a batch. Raises `OBJECT_MISSING`, `OBJECT_DAMAGED`, `KEY_UNAVAILABLE`."""
+        """Open a batch. Raises `ObjectMissing`, `ObjectDamaged`, `KeyUnavailable`."""
         return self._open(entry.name, entry.size)
 
     def content(self, entry: Entry) -> Iterator[bytes]:
-        """The bytes of a batch. Raises `BLOB_NOT_FOUND`."""
+        """The bytes of a batch. Raises `BlobNotFound`."""
         return self.store.get(entry.name)
 
     def is_intact(self, entry: Entry) -> bool:
@@ -141,14 +141,14 @@ class Spool:
         return digest.hexdigest() == entry.sha256
 
     def key_of(self, epoch: EpochId, where: str) -> EpochKey | None:
-        """The key of an epoch. Raises `KEY_UNAVAILABLE`."""
+        """The key of an epoch. Raises `KeyUnavailable`."""
         if not self._repository.is_sealed:
             return None
         try:
             text = (self.directory / f"epoch-{epoch}").read_text(encoding="ascii")
             return EpochKey(epoch, bytes.fromhex(text.strip()))
         except (OSError, ValueError) as problem:
-            raise errors.KEY_UNAVAILABLE.error(
+            raise errors.KeyUnavailable(
                 "this host cannot upload its buffered changes of etcd to the archive: they are encrypted, and their key is "
                 "missing from the state directory",
                 where=where,

@@ -40,7 +40,7 @@ def batches_from(store: BlobStore, lineage: str, root: int, number: int) -> Sequ
 
 
 def store_new(store: BlobStore, name: str, content: Content, size: int) -> int:
-    """Store an object unless it exists, and return its size in the storage. Raises `BLOB_NOT_FOUND` if the storage dropped it.
+    """Store an object unless it exists, and return its size in the storage. Raises `BlobNotFound` if the storage dropped it.
 
     The size is checked because a storage may consider an upload complete although it timed out.
     """
@@ -50,11 +50,11 @@ def store_new(store: BlobStore, name: str, content: Content, size: int) -> int:
 
 
 def store_again(store: BlobStore, name: str, content: Content, size: int, *, replaces: bool) -> None:
-    """Store an object that is missing, or that `replaces` a damaged one. Raises `OBJECT_DAMAGED`, and the errors of the storage."""
+    """Store an object that is missing, or that `replaces` a damaged one. Raises `ObjectDamaged`, and the errors of the storage."""
     if replaces:
         store.put(name, content, create_only=False)
     if (store.stat(name).size if replaces else store_new(store, name, content, size)) != size:
-        raise errors.OBJECT_DAMAGED.error(
+        raise errors.ObjectDamaged(
             f"the file `{name}` in the storage does not have the {size} bytes that backstay sent",
             where=store.location,
             next_step="check the free space and the log of the storage, which may have cut the upload short",

@@ -44,7 +44,7 @@ type _Backup = tuple[str, int]
 class Sender(Closing):
     """Sends the batches of the spool. Call `wake` after each new batch. Use it as a context manager, which ends the thread.
 
-    `require_room` gets the lineage of the next batch, and raises `TARGET_FULL` if that batch has to wait.
+    `require_room` gets the lineage of the next batch, and raises `TargetFull` if that batch has to wait.
     """
 
     def __init__(
@@ -237,7 +237,7 @@ class Sender(Closing):
         if size == entry.size:
             return
         if not self._spool.is_intact(entry):
-            raise errors.OBJECT_DAMAGED.error(
+            raise errors.ObjectDamaged(
                 "a file of the archive cannot be uploaded again: its copy in the state directory is missing or damaged",
                 where=str(self._spool.directory),
             )
@@ -257,7 +257,7 @@ def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
 
 
 def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
-    return errors.ARCHIVE_STOPPED.error(
+    return errors.ArchiveStopped(
         advice(
             "{} is missing or damaged in the storage, and backstay has failed to replace it. So backstay makes a new backup. "
             "Afterwards, `backstay list REPO` shows whether the archive has a gap",

@@ -55,7 +55,7 @@ def collect(root: Path, wanted: Sequence[str], recipients: Sequence[str]) -> tup
     """Read the companions.
 
     `wanted` has names of layouts, and absolute paths of files or directories on the host below `root`. Raises
-    `COMPANION_UNREADABLE` for a path that does not exist, a layout without any file on this host, and too many files.
+    `CompanionUnreadable` for a path that does not exist, a layout without any file on this host, and too many files.
     """
     finder = _Finder(root)
     for word in wanted:
@@ -124,7 +124,7 @@ class _Finder:
         elif word.startswith("/"):
             self._add_path(posixpath.normpath(word))
         else:
-            raise errors.COMPANION_UNREADABLE.error(
+            raise errors.CompanionUnreadable(
                 f"`{word}` is neither a supported distribution nor an absolute path",
                 next_step=f"specify {', '.join(LAYOUTS)}, or the absolute path of a file or directory",
             )
@@ -144,7 +144,7 @@ class _Finder:
         needed = needed_kinds(name, self.files)
         lacking = [kind for kind in needed if kind not in found.values()]
         if len(lacking) == len(needed):
-            raise errors.COMPANION_UNREADABLE.error(
+            raise errors.CompanionUnreadable(
                 f"this host has no files of a control plane that was installed with {name}",
                 where=str(self.files.root),
                 why=f"for example, this host lacks {examples.get(lacking[0], 'the settings of an etcd')}",
@@ -172,7 +172,7 @@ class _Finder:
     def _add_path(self, word: str) -> None:
         host = self.files.path(word)
         if not self._exists(word):
-            raise errors.COMPANION_UNREADABLE.error(
+            raise errors.CompanionUnreadable(
                 f"cannot store `{word}` with the backup: this path does not exist", where=str(host)
             )
         is_directory = file_status.is_dir(host) and not file_status.is_symlink(host)
@@ -250,7 +250,7 @@ def _of_too_large(place: Place) -> Finding:
 def _read(
     finder: _Finder, wanted: Sequence[str], recipients: Sequence[str], must: Sequence[str] = ()
 ) -> tuple[CompanionSet, tuple[Finding, ...]]:
-    """Read the files that `finder` has found. Raises `COMPANION_UNREADABLE` for too many, and for an unreadable one in `must`."""
+    """Read the files that `finder` has found. Raises `CompanionUnreadable` for too many, and for an unreadable one in `must`."""
     reader = _Reader(finder.files)
     # A restore writes no file through a link, so a link is left out if files below it are stored.
     directories = {str(parent) for path in finder.kinds for parent in Path(path).parents}
@@ -274,7 +274,7 @@ class _Reader:
             file = self._read(path, kind)
         except OSError as problem:
             if must:
-                raise errors.COMPANION_UNREADABLE.error(
+                raise errors.CompanionUnreadable(
                     f"`{path}` cannot be read", where=str(self._host(path)), why=problem.strerror or str(problem)
                 ) from problem
             self.findings.append(COMPANION_LEFT_OUT.at(path, problem.strerror or str(problem)))
@@ -283,7 +283,7 @@ class _Reader:
             return
         self._bytes += len(file.content)
         if len(self.files) >= MOST_FILES or self._bytes > MOST_BYTES:
-            raise errors.COMPANION_UNREADABLE.error(
+            raise errors.CompanionUnreadable(
                 "the files to store with the backup are too many or too large",
                 why=f"the limits are {MOST_FILES} files, and a total size of {MOST_BYTES >> 20} MiB",
                 next_step="name fewer or smaller files with --with-companions, or in `companions` in backstay.toml",

@@ -59,7 +59,7 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore, *
     """Compare `repository` with `target`. If its `catalogue` is corrupt, the plan includes every run and manifest.
 
     Sizes are not compared if the caller `repairs` the objects that differ.
-    Raises `COPY_DIVERGED` if an object differs, and the stores' own errors.
+    Raises `CopyDiverged` if an object differs, and the stores' own errors.
     """
     here = {blob.name: blob for blob in repository.store.list() if not blob.name.startswith(_STAYS)}
     there = {blob.name: blob for blob in target.list() if not blob.name.startswith(_STAYS)}
@@ -132,13 +132,13 @@ def _runs_awaiting_sweep(catalogue: Catalogue, sizes: Mapping[str, int]) -> set[
 
 
 def _refuse_another(repository: Repository, target: BlobStore, there: Mapping[str, Blob]) -> None:
-    """Raise `COPY_DIVERGED` if the target is another repository, and `REPOSITORY_EXISTS` if it has only unrelated files."""
+    """Raise `CopyDiverged` if the target is another repository, and `RepositoryExists` if it has only unrelated files."""
     public = [name for name in there if name == object_names.DESCRIPTION or object_names.trust_number(name) is not None]
     for name in public:
         if _content(target, name) != _content(repository.store, name):
             raise diverged(target, f"`{name}` has other content at the target")
     if there and not public:
-        raise errors.REPOSITORY_EXISTS.error(
+        raise errors.RepositoryExists(
             "the target already contains files that do not belong to a copy of this repository",
             where=target.location,
             why=f"one of these files is `{min(there)}`",
@@ -147,7 +147,7 @@ def _refuse_another(repository: Repository, target: BlobStore, there: Mapping[st
 
 
 def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str, Blob], here: Set[str]) -> None:
-    """Raise `COPY_DIVERGED` unless each manifest of the target is equal to that of the source, or was removed at the source.
+    """Raise `CopyDiverged` unless each manifest of the target is equal to that of the source, or was removed at the source.
 
     A manifest that is `here` but not in the catalogue was made after the catalogue was read, and another process has copied it.
     """
@@ -215,7 +215,7 @@ def _content(store: BlobStore, name: str) -> bytes | None:
 
 def diverged(target: BlobStore, why: str) -> errors.BackstayError:
     """Return the error for a target that is not a copy of the source."""
-    return errors.COPY_DIVERGED.error(
+    return errors.CopyDiverged(
         "the repository at the target is not a copy of the source, so nothing was copied",
         where=target.location,
         why=why,

@@ -43,7 +43,7 @@ def copy_repository(
     """Copy everything to `target` that it lacks.
 
     No identity is needed. `begin` is called after the comparison, before anything is written. Raises the errors of `make_plan`,
-    an error for a damaged catalogue, `OBJECT_DAMAGED` for an object with a wrong SHA-256, `OBJECT_MISSING` if the target has
+    an error for a damaged catalogue, `ObjectDamaged` for an object with a wrong SHA-256, `ObjectMissing` if the target has
     lost an object that it accepted, and the stores' own errors.
     """
     catalogue = read_catalogue(repository).require_sound()
@@ -79,7 +79,7 @@ def known_hashes(repository: Repository, catalogue: Catalogue) -> Callable[[str]
 
 
 def checked_content(source: BlobStore, blob: Blob, sha256: str, progress: Progress) -> Iterator[bytes]:
-    """Yield the content of an object. Raises `OBJECT_DAMAGED` at the end if it is wrong, so that `put` does not store it."""
+    """Yield the content of an object. Raises `ObjectDamaged` at the end if it is wrong, so that `put` does not store it."""
     digest = hashlib.sha256()
     size = 0
     try:
@@ -96,12 +96,12 @@ def checked_content(source: BlobStore, blob: Blob, sha256: str, progress: Progre
 
 
 def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[bytes]]) -> None:
-    """Store an object unless it exists. Raises `COPY_DIVERGED`, `OBJECT_MISSING`, and the errors of `content`."""
+    """Store an object unless it exists. Raises `CopyDiverged`, `ObjectMissing`, and the errors of `content`."""
     name = blob.name
     if object_names.parse_manifest_name(name) is not None:
         # Another process may have stored this manifest meanwhile. Then both must be equal.
         if not put_once(target, name, b"".join(content())):
-            raise errors.COPY_DIVERGED.error(
+            raise errors.CopyDiverged(
                 "another program changed the target during the copy",
                 where=target.location,
                 why=f"`{name}` now differs from the source",
@@ -110,7 +110,7 @@ def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[b
     with suppress(errors.BlobExists):
         put_run(target, name, content, blob.size)
     if target.stat(name).size != blob.size:
-        raise errors.OBJECT_MISSING.error(
+        raise errors.ObjectMissing(
             f"`{name}` is missing or incomplete at the target, although the storage confirmed the upload",
             where=target.location,
             next_step="check the free space and the log of the storage at the target, then copy to an empty location",
@@ -124,7 +124,7 @@ def compared_target(repository: Repository, catalogue: Catalogue, target: BlobSt
     if not catalogue.damage:
         copied.require_sound()
     if not _documents(catalogue).items() <= _documents(copied).items():
-        raise errors.COPY_DIVERGED.error(
+        raise errors.CopyDiverged(
             "after the copy, the list of backups at the target differs from the source", where=target.location
         )
     return opened, copied

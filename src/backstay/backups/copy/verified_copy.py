@@ -57,7 +57,7 @@ class VerifiedCopy:
     def update(self, source: Repository, begin: Callable[[], None] = lambda: None) -> CopyReport:
         """Bring the target up to date. `begin` is called after the comparison and before anything is written.
 
-        Raises the errors of `make_plan` and of the storages, and `OBJECT_DAMAGED` if the target does not return what it stored.
+        Raises the errors of `make_plan` and of the storages, and `ObjectDamaged` if the target does not return what it stored.
         """
         here = repository_objects(source.store)
         there = repository_objects(self._target)
@@ -137,7 +137,7 @@ class VerifiedCopy:
         except errors.ObjectDamaged:
             return False
         if stored_sha256(self._target, blob.name, self._progress.advance) != sha256:
-            raise errors.OBJECT_DAMAGED.error(
+            raise errors.ObjectDamaged(
                 f"the target returned other content for `{blob.name}` than was stored",
                 where=self._target.location,
                 next_step="check the disks and the log of the storage at the target, then run the command again",
@@ -146,7 +146,7 @@ class VerifiedCopy:
 
 
 def _source_content(source: BlobStore, blob: Blob, sha256: str, progress: Progress) -> Iterator[bytes]:
-    """Yield the content of an object. Raises `OBJECT_DAMAGED` for a wrong hash, and for a bad sector in a readable repository."""
+    """Yield the content of an object. Raises `ObjectDamaged` for a wrong hash, and for a bad sector in a readable repository."""
     try:
         yield from checked_content(source, blob, sha256, progress)
     except errors.StorageFailed as problem:
@@ -157,7 +157,7 @@ def _source_content(source: BlobStore, blob: Blob, sha256: str, progress: Progre
 
 
 def _readable_sha256(source: BlobStore, name: str) -> str:
-    """Return the hash of an object. Raises as `_source_content` does, and `OBJECT_MISSING`."""
+    """Return the hash of an object. Raises as `_source_content` does, and `ObjectMissing`."""
     blob = _stat(source, name)
     if blob is None:
         raise missing(name, source)

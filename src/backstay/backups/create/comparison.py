@@ -17,7 +17,7 @@ from backstay.repository.lineage.catalogue import read_catalogue
 def break_check(
     ledger: RepositoryLedger, settings: BackupSettings, lost_changes: Callable[[LastBackup, bool], str]
 ) -> BreakCheck:
-    """The check of the next backup. Raises `STATE_UNUSABLE`."""
+    """The check of the next backup. Raises `StateUnusable`."""
     host = ledger.state.last_backups(ledger.cluster)
     return BreakCheck(
         ledger,

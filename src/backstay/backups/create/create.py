@@ -111,7 +111,7 @@ class BackupPlan:
 def plan_backup(
     source: BackupSource, cluster: str, state: WriterState, now: datetime, progress: Progress
 ) -> BackupPlan:
-    """Predict what `create_backup` would do; writes nothing. Raises `SOURCE_UNSOUND`, `STATE_UNUSABLE`."""
+    """Predict what `create_backup` would do; writes nothing. Raises `SourceUnsound`, `StateUnusable`."""
     with source.open() as store:
         inspection, found = examine(store, progress)
     memory = state.memory(cluster)
@@ -151,7 +151,7 @@ def create_backup(
 ) -> BackupReport:
     """Make a point of `source`. If an archive follows the cluster on this host, the point gets every record since the last one.
 
-    Raises `SOURCE_UNSOUND`, `SIGNING_KEY_INVALID`, `STATE_UNUSABLE`, `TARGET_FULL`, the errors of `back_up`, and `FormatError`
+    Raises `SourceUnsound`, `SigningKeyInvalid`, `StateUnusable`, `TargetFull`, the errors of `back_up`, and `FormatError`
     for a file that changed while it was read.
     """
     repository, state, settings = target.repository, target.state, target.settings
@@ -229,7 +229,7 @@ def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> Hash
         source.computing.learn(inspection.classification)
         proven = inspection.hash_kv
     if proven is None:
-        raise errors.SOURCE_UNSOUND.error(
+        raise errors.SourceUnsound(
             "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so no backup was made",
             where=shown(store.path),
         )
@@ -409,12 +409,12 @@ def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:
 
 
 def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
-    """The key of this host. Raises `SIGNING_KEY_INVALID` or `WRITER_REVOKED` if the repository does not trust it."""
+    """The key of this host. Raises `SigningKeyInvalid` or `WriterRevoked` if the repository does not trust it."""
     state.settle(repository)
     key = state.signing_key()
     writer = repository.trust.writer(key.public)
     if writer is None:
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "the repository does not trust the signing key of this host",
             where=str(state.directory),
             why=f"the key {key.public} is not among the valid keys of the repository",
@@ -423,7 +423,7 @@ def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
             ),
         )
     if writer.revoked is not None:
-        raise errors.WRITER_REVOKED.error(
+        raise errors.WriterRevoked(
             f"the signing key of this host ({writer.label}) was revoked, so this host can no longer add backups",
             where=str(state.directory),
             why=f"the repository lists the key {key.public} as revoked",
@@ -451,7 +451,7 @@ def examine(
 ) -> tuple[Inspection, tuple[Finding, ...]]:
     """Inspect a store, and refuse one that must not be backed up. `classifies` as in `inspect`.
 
-    Raises `SOURCE_UNSOUND`, and `RECORD_TOO_LARGE` before the whole store is read.
+    Raises `SourceUnsound`, and `RecordTooLarge` before the whole store is read.
     """
     with contextlib.suppress(FormatError):  # the inspection describes damage better
         refuse_too_large(store)
@@ -464,9 +464,7 @@ def examine(
     wrong = [finding for finding in found if finding.severity is Severity.ERROR]
     if inspection.trailer is Trailer.WRONG or wrong or inspection.nested_buckets or inspection.root_strays:
         first = str(wrong[0]) if wrong else "the file contains data that etcd never writes"
-        raise errors.SOURCE_UNSOUND.error(
-            "the snapshot is damaged, so no backup was made", where=shown(store.path), why=first
-        )
+        raise errors.SourceUnsound("the snapshot is damaged, so no backup was made", where=shown(store.path), why=first)
     return inspection, found
 
 
@@ -479,7 +477,7 @@ def examine(
 
 
 def refuse_too_large(store: OpenedStore) -> None:
-    """Raise `RECORD_TOO_LARGE` for a record above the limit, and `FormatError` for a damaged page.
+    """Raise `RecordTooLarge` for a record above the limit, and `FormatError` for a damaged page.
 
     A large record takes many pages, and only the first one has a number in the tree. So only pages before a gap in these numbers
     are read.
@@ -492,7 +490,7 @@ def refuse_too_large(store: OpenedStore) -> None:
         for _, key, value, end in Leaf(page).spans() if page.is_leaf else ():
             if end - key > limit:
                 key_name = key_text(hashkv.user_key(page.buffer, value, end))
-                raise errors.RECORD_TOO_LARGE.error(
+                raise errors.RecordTooLarge(
                     f"the value of `{key_name}` is too large for a repository",
                     where=shown(store.path),
                     why=f"the key and its value take {size_text(end - key)}, and the limit is {size_text(limit)}",
@@ -512,7 +510,7 @@ _WORTH_ASKING = 64 << 20
 
 
 def require_room_for_base(source: Buffer, size: int, scratch: Path, location: str) -> None:
-    """Raise `TARGET_FULL` if there is no room for a base of `source`, which has `size` bytes without free pages.
+    """Raise `TargetFull` if there is no room for a base of `source`, which has `size` bytes without free pages.
 
     `location` is that of the repository. If it is a directory, the base is written there directly.
     """

@@ -51,7 +51,7 @@ def measure(
 ) -> Measured:
     """Measure how much space a point of `second` takes after a point of `first`.
 
-    Raises `SOURCE_UNSOUND`, and `USAGE` unless `second` is a later snapshot of the same cluster.
+    Raises `SourceUnsound`, and `Usage` unless `second` is a later snapshot of the same cluster.
     """
     directory = scratch / "estimate"
     directory.mkdir()
@@ -67,7 +67,7 @@ def measure(
     one = _point(repository, first, None, writer, progress)
     two = _point(repository, second, one.memory, writer, progress)
     if two.base_reason:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the second snapshot is not a later snapshot of the same cluster",
             where=str(second.path),
             why=two.base_reason,

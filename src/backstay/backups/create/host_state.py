@@ -117,7 +117,7 @@ class WriterState:
         return copy if file_status.exists(copy.directory) else self.original
 
     def found(self, key: SigningKey, roots: tuple[str, ...]) -> None:
-        """Store the signing key and the root keys of a repository. Raises `TARGET_EXISTS`, and the errors of writing."""
+        """Store the signing key and the root keys of a repository. Raises `TargetExists`, and the errors of writing."""
         self._make()
         write_durable(self._disk, self._directory / SIGNING_KEY, f"{key.as_text()}\n".encode())
         self.pin(roots)
@@ -167,18 +167,18 @@ class WriterState:
         return self._key is not None or file_status.exists(self._directory / SIGNING_KEY)
 
     def maintaining_key(self) -> SigningKey:
-        """The key that signs maintenance: the maintainer's key if it exists, else this host's key. Raises `SIGNING_KEY_INVALID`."""
+        """The key that signs maintenance: the maintainer's key if it exists, else this host's key. Raises `SigningKeyInvalid`."""
         own = self.maintainer
         return own.signing_key() if own.has_signing_key() else self.signing_key()
 
     def signing_key(self) -> SigningKey:
-        """The key of this host. Raises `SIGNING_KEY_INVALID`."""
+        """The key of this host. Raises `SigningKeyInvalid`."""
         path = self._directory / SIGNING_KEY
         data = self._read(path)
         if data is None and self._key is not None:
             return self._key
         if data is None:
-            raise errors.SIGNING_KEY_INVALID.error(
+            raise errors.SigningKeyInvalid(
                 "this host has no key to sign backups with",
                 where=str(path),
                 why="the file does not exist",
@@ -275,7 +275,7 @@ class WriterState:
                 yield path, 0, None
 
     def memory(self, cluster: str) -> WriterMemory | None:
-        """The memory of the last point of a cluster, or None. Raises `STATE_UNUSABLE`."""
+        """The memory of the last point of a cluster, or None. Raises `StateUnusable`."""
         paths = self._points(cluster)
         if not paths:
             return None
@@ -379,7 +379,7 @@ class WriterState:
                 self._remove(old)
 
     def require_seen(self, repository: Repository, only_lineage: str = "") -> None:
-        """Raise `REPOSITORY_ROLLED_BACK` unless the root key, the trust and each newest manifest known to this host still exist."""
+        """Raise `RepositoryRolledBack` unless the root key, the trust and each newest manifest known to this host still exist."""
         self.require_same_trust(repository)
         for lineage, sequence, sha256 in self.seen_manifests():
             if only_lineage in ("", lineage):
@@ -389,7 +389,7 @@ class WriterState:
         """As `require_seen`, for the root key and the trust alone."""
         roots = self.roots()
         if roots and not set(roots) & set(repository.description.root):
-            raise errors.REPOSITORY_ROLLED_BACK.error(
+            raise errors.RepositoryRolledBack(
                 "the repository at this location was replaced by a different one",
                 where=repository.store.location,
                 why="its root key, which identifies a repository, differs from the one that this host has stored",
@@ -424,7 +424,7 @@ class WriterState:
                 self.see_trust(repository)
 
     def see_trust(self, repository: Repository) -> None:
-        """Remember the trust document that a backup uses. Raises `REPOSITORY_ROLLED_BACK` if it is older than the last one."""
+        """Remember the trust document that a backup uses. Raises `RepositoryRolledBack` if it is older than the last one."""
         self._require_trust(repository)
         self._make()
         path = self._directory / f"trust-{repository.trust.number:016d}"
@@ -524,7 +524,7 @@ class WriterState:
         hide_from_git(self._disk, self._directory)
 
     def _unusable(self, path: Path, problem: OSError) -> errors.BackstayError:
-        return errors.STATE_UNUSABLE.error(
+        return errors.StateUnusable(
             "the state directory of backstay on this host cannot be read or written",
             where=str(path),
             why=problem.strerror or str(problem),
@@ -632,7 +632,7 @@ def _day_of(time: datetime) -> int:
 def lock_file(path: Path, *, waits: bool = False) -> int | None:
     """Lock `path` until the returned descriptor is closed. Returns None if the file cannot be locked, so that backups continue.
 
-    Raises `RUN_AT_WORK` if another process has the lock, unless the caller `waits` for it.
+    Raises `RunAtWork` if another process has the lock, unless the caller `waits` for it.
     """
     try:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -642,7 +642,7 @@ def lock_file(path: Path, *, waits: bool = False) -> int | None:
         fcntl.flock(descriptor, fcntl.LOCK_EX | (0 if waits else fcntl.LOCK_NB))
     except BlockingIOError:
         os.close(descriptor)
-        raise errors.RUN_AT_WORK.error(
+        raise errors.RunAtWork(
             "another backstay process is already working on this cluster", where=str(path.parent)
         ) from None
     except OSError:

@@ -105,7 +105,7 @@ class ImportOptions:
 
 
 def make_plan(repository: Repository, options: ImportOptions, *, unpacking: Unpacking, now: datetime) -> ImportReport:
-    """Plan an import. Raises `SOURCE_NOT_FOUND`, an error for a damaged catalogue, and the store's own errors."""
+    """Plan an import. Raises `SourceNotFound`, an error for a damaged catalogue, and the store's own errors."""
     planned = _planned(read_catalogue(repository).require_sound(), options, now)
     return _verified(planned, unpacking, lambda file, _store, _inspection: file)
 
@@ -162,7 +162,7 @@ def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> Imp
 
 
 def _require_utc_names(candidates: Iterable[Candidate], order: DateOrder | None) -> None:
-    """Raise `USAGE` if a file is evidently named in local time. Earlier imports may have read it as UTC, so the user decides."""
+    """Raise `Usage` if a file is evidently named in local time. Earlier imports may have read it as UTC, so the user decides."""
     for candidate in candidates:
         if candidate.kind is not FileRole.BACKUP:
             continue
@@ -171,7 +171,7 @@ def _require_utc_names(candidates: Iterable[Candidate], order: DateOrder | None)
         with contextlib.suppress(UnclearDate):  # the plan reports that file
             local = dated_locally(path, changed, order=order)
             if local is not None and local != dated_path(path, changed, order=order):
-                raise errors.USAGE.error(
+                raise errors.Usage(
                     "the file names contain local times, so their time zone is needed",
                     where=shown(candidate.path),
                     why="the modification time of this file matches its name in this host's time zone, not in UTC",
@@ -216,13 +216,13 @@ def run(
 ) -> ImportReport:
     """Import the files.
 
-    Bad files are in the report. Raises the errors of `make_plan` and of committing, `SIGNING_KEY_INVALID`, and `IMPORT_OVERTAKEN`
+    Bad files are in the report. Raises the errors of `make_plan` and of committing, `SigningKeyInvalid`, and `ImportOvertaken`
     if another import makes the same points at the same time.
     """
     now = clock.now()
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "the repository does not trust the signing key of this host",
             where=repository.store.location,
             why=f"the key {key.public} is not among the valid keys of the repository",
@@ -271,12 +271,12 @@ def _opened(file: ImportFile, unpacking: Unpacking) -> Iterator[tuple[OpenedStor
                 stack.enter_context(file.remote.downloaded(unpacking.directory, progress)) if file.remote else file.path
             )
         except UNAVAILABLE as problem:
-            raise errors.SOURCE_UNREADABLE.error("cannot download the file", why=str(problem)) from problem
+            raise errors.SourceUnreadable("cannot download the file", why=str(problem)) from problem
         stack.enter_context(known(file=str(path)))
         store = stack.enter_context(open_store(path, unpacking=unpacking))
         inspection, _ = examine(store, progress, classifies=True)
         if inspection.hash_kv is None:
-            raise errors.SOURCE_UNSOUND.error(
+            raise errors.SourceUnsound(
                 "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so the file was not "
                 "imported",
                 where=shown(path),
@@ -341,7 +341,7 @@ class OtherImports:
         self._times: set[datetime] = set()
 
     def refuse(self, time: datetime) -> None:
-        """Raise `IMPORT_OVERTAKEN` if somebody has stored a backup of the cluster with this time."""
+        """Raise `ImportOvertaken` if somebody has stored a backup of the cluster with this time."""
         appeared = self._listed() - self._known
         self._known |= appeared
         for lineage, sequence in appeared:
@@ -350,7 +350,7 @@ class OtherImports:
                 if manifest.kind == BACKUP and manifest.cluster == self._cluster:
                     self._times |= {manifest.time} if is_authorized(self._repository, manifest) else set()
         if time in self._times:
-            raise errors.IMPORT_OVERTAKEN.error(
+            raise errors.ImportOvertaken(
                 f"another import, which runs at the same time, has already stored the backup of {time:%Y-%m-%d %H:%M:%S}Z",
                 where=self._repository.store.location,
             )

@@ -78,12 +78,12 @@ def as_inherited(recipient: TrustedRecipient, repository: str) -> TrustedRecipie
 
 
 def new_recipient(label: str, public: str, *, offline: bool = False) -> TrustedRecipient:
-    """Parse a recipient, without asking its key service. Raises `RECIPIENT_INVALID`, and `USAGE` for an invalid label."""
+    """Parse a recipient, without asking its key service. Raises `RecipientInvalid`, and `Usage` for an invalid label."""
     require_label(label)
     public = public.strip()
     kind = recipient_type(public)
     if offline and kind != AGE:
-        raise errors.RECIPIENT_INVALID.error(
+        raise errors.RecipientInvalid(
             f"`{public[:100]}` cannot be an offline recipient",
             why="this key is in Vault or AWS KMS, but an offline recipient is a key for emergencies, which must work without "
             "any service",
@@ -96,7 +96,7 @@ def new_recipient(label: str, public: str, *, offline: bool = False) -> TrustedR
 def require_answer(recipient: TrustedRecipient, services: KeyServices, entropy: Entropy) -> None:
     """Let the key service of `recipient` wrap random bytes, so that a mistake shows before any backup depends on it.
 
-    Raises `KEY_SERVICE_FAILED`, `KEY_SERVICE_DENIED`.
+    Raises `KeyServiceFailed`, `KeyServiceDenied`.
     """
     if recipient.is_service:
         services.recipient(recipient.type, recipient.public).wrap(
@@ -107,7 +107,7 @@ def require_answer(recipient: TrustedRecipient, services: KeyServices, entropy: 
 def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[TrustedRecipient], AgeIdentity | None]:
     """The recipients of a new repository, and the recovery identity if one must be made.
 
-    Raises `RECIPIENT_INVALID`, and `USAGE` for an invalid label, including the label of this host.
+    Raises `RecipientInvalid`, and `Usage` for an invalid label, including the label of this host.
     """
     require_label(options.writer_label)
     if options.plaintext:
@@ -124,7 +124,7 @@ def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[Tru
         recipients = [recipient for recipient in recipients if recipient.public != recovery.public]
         recipients.append(TrustedRecipient(recovery.public, RECOVERY_LABEL, offline=True))
     if len({recipient.public for recipient in recipients}) < 2:
-        raise errors.RECIPIENTS_TOO_FEW.error(
+        raise errors.RecipientsTooFew(
             "the repository needs a second key: its only key would be the one that you keep offline for emergencies",
             next_step="create a key for daily use with --new-identity FILE, or specify an existing public key "
             "with --recipient, or add --passphrase",
@@ -137,18 +137,18 @@ def require_usable(
 ) -> tuple[Finding, ...]:
     """Test whether a repository can be created in `store`, and return what else the test found.
 
-    Raises `REPOSITORY_UNSAFE`, `REPOSITORY_EXISTS`, and the errors of the storage.
+    Raises `RepositoryUnsafe`, `RepositoryExists`, and the errors of the storage.
     """
     probed = probe(store, clock, random_source)
     if probed.features.reads_ranges is Answer.NO:
-        raise errors.REPOSITORY_UNSAFE.error(
+        raise errors.RepositoryUnsafe(
             "the storage returned wrong data when backstay read back a test object",
             where=store.location,
             why=str(probed.findings[-1]) if probed.findings else "",
             next_step="use another storage for the repository",
         )
     if probed.features.create_refuses_existing is not Answer.YES and not options.single_writer:
-        raise errors.REPOSITORY_UNSAFE.error(
+        raise errors.RepositoryUnsafe(
             "the storage does not prevent a program from overwriting existing objects", where=store.location
         )
     refuse_occupied(store)
@@ -167,7 +167,7 @@ def found(
 ) -> Founded:
     """Create the repository. `keep` must store its keys durably; if that fails, the repository is not created.
 
-    Raises `RECIPIENTS_TOO_FEW`, `RECIPIENT_INVALID`, `REPOSITORY_UNSAFE`, `REPOSITORY_EXISTS`, and the errors of the storage and
+    Raises `RecipientsTooFew`, `RecipientInvalid`, `RepositoryUnsafe`, `RepositoryExists`, and the errors of the storage and
     of key services.
     """
     recipients, recovery = planned_recipients(options, entropy)

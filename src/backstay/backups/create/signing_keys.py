@@ -50,10 +50,10 @@ def plan_admission(
 
 
 def new_writer(repository: Repository, key: str, label: str, *, may_number: bool, is_maintainer: bool) -> TrustedWriter:
-    """The entry for a public key with the name `label`. With `may_number`, a name that is taken gets a number. Raises `USAGE`."""
+    """The entry for a public key with the name `label`. With `may_number`, a name that is taken gets a number. Raises `Usage`."""
     labels = {writer.label for writer in repository.trust.writers}
     if label in labels and not may_number:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the repository already has a host with the name `{label}`",
             next_step="choose another name with --writer NAME",
         )
@@ -63,16 +63,16 @@ def new_writer(repository: Repository, key: str, label: str, *, may_number: bool
 
 
 def free_label(label: str, taken: Collection[str]) -> str:
-    """`label`, with a number if it is taken. Raises `USAGE`."""
+    """`label`, with a number if it is taken. Raises `Usage`."""
     numbered = itertools.chain([label], (f"{label}-{number}" for number in itertools.count(2)))
     return require_label(next(name for name in numbered if name not in taken))
 
 
 def plan_rotation(repository: Repository, state: WriterState, entropy: Entropy) -> KeyPlan:
-    """Plan the next key of this host, with the same name and role. Raises `SIGNING_KEY_INVALID`."""
+    """Plan the next key of this host, with the same name and role. Raises `SigningKeyInvalid`."""
     own = repository.trust.writer(state.signing_key().public)
     if own is None or own.revoked is not None:
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "the repository does not trust the signing key of this host", where=str(state.directory)
         )
     key = SigningKey(entropy(SEED_SIZE))

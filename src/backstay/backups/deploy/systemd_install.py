@@ -35,7 +35,7 @@ class FirstRun(NamedTuple):
 
 
 def changed_units(units: Mapping[str, str], directory: Path, state: Path) -> list[str]:
-    """The units that are missing or outdated. Raises `TARGET_EXISTS` if one of them is not as `install` has left it."""
+    """The units that are missing or outdated. Raises `TargetExists` if one of them is not as `install` has left it."""
     changed = [name for name, text in units.items() if _read(directory / name) != text]
     others = [
         directory / name
@@ -43,7 +43,7 @@ def changed_units(units: Mapping[str, str], directory: Path, state: Path) -> lis
         if _read(directory / name) not in (None, _read(StateDirectory(state).installed_units / name))
     ]
     if others:
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"the directory already contains systemd units, and {len(others)} of them would have to change",
             where=", ".join(map(str, others)),
             next_step="move these units to another directory, and run this command again; if somebody has "
@@ -96,7 +96,7 @@ def enabled_units(units: Mapping[str, str]) -> list[str]:
 def start(service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequence[str] = ()) -> FirstRun:
     """Run `service` once, enable the units in `enabled`, and restart those of them that were `replaced`.
 
-    Raises `HOST_REFUSED`, and `FIRST_BACKUP_FAILED` after the units were enabled: their timer tries again.
+    Raises `HostRefused`, and `FirstBackupFailed` after the units were enabled: their timer tries again.
     """
     systemd.reload()
     failure = None
@@ -111,7 +111,7 @@ def start(service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequ
         if unit in replaced:
             systemd.restart(unit)
     if failure is not None and not has_warnings:
-        raise errors.FIRST_BACKUP_FAILED.error(
+        raise errors.FirstBackupFailed(
             "the units are installed, but the first backup failed",
             where=service,
             why="\n".join(printed[-_SHOWN:]) or failure.why,
@@ -140,7 +140,7 @@ def plan_removal(cluster: str, all_clusters: Iterable[str], directory: Path) -> 
 
 
 def remove(removal: Removal, state: Path, systemd: Systemd, disk: Disk) -> None:
-    """Carry out `removal`. A backup that is being made finishes. Raises `HOST_REFUSED`."""
+    """Carry out `removal`. A backup that is being made finishes. Raises `HostRefused`."""
     if removal.disabled:
         systemd.disable(removal.disabled)
     for unit in set(removal.disabled) - {file.name for file in removal.files}:  # the package keeps its file

@@ -62,7 +62,7 @@ class Choice(NamedTuple):
 
 
 def read_wanted(text: str, now: datetime) -> Wanted:
-    """The meaning of --at for a folder. Raises `USAGE`."""
+    """The meaning of --at for a folder. Raises `Usage`."""
     text = text.strip()
     if found := _LATEST.fullmatch(text):
         return Wanted(text, back=int(found[1] or 0))
@@ -71,9 +71,9 @@ def read_wanted(text: str, now: datetime) -> Wanted:
     try:
         span = read_time(text) or read_relative(text, now)
     except ValueError as problem:
-        raise errors.USAGE.error(f"`{text}` is not a valid time", why=str(problem)) from problem
+        raise errors.Usage(f"`{text}` is not a valid time", why=str(problem)) from problem
     if span is None:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` does not name a file in a folder of snapshots",
             where="--at",
             next_step="write `latest`, `latest~1` for the second newest file, a revision, `yesterday`, or a time such as "
@@ -85,11 +85,11 @@ def read_wanted(text: str, now: datetime) -> Wanted:
 def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: str = "") -> Choice:
     """The newest good file of `folder` that fits `wanted`.
 
-    Raises `POINT_NOT_FOUND`, `USAGE` if a person must choose, and the error of an unreadable file that may be the answer.
+    Raises `PointNotFound`, `Usage` if a person must choose, and the error of an unreadable file that may be the answer.
     """
     if not found.clusters:
         _refuse_unreadable(found.files, None)
-        raise errors.POINT_NOT_FOUND.error(
+        raise errors.PointNotFound(
             f"`{folder}` has no good snapshot",
             where=folder,
             next_step=f"`{suggest(OWN, 'backstay verify {}', folder)}` says what is wrong with each file",
@@ -152,7 +152,7 @@ def _chosen_cluster(found: Survey, folder: str, name: str) -> Cluster:
         for cluster in found.clusters[:_MOST_NAMED]
     )
     what = f"has no snapshot of a cluster `{name}`" if name else f"has snapshots of {len(found.clusters)} clusters"
-    raise errors.USAGE.error(
+    raise errors.Usage(
         f"`{folder}` {what}",
         why=described,
         next_step=f"specify one file instead of the folder; `{suggest(OWN, 'backstay list {}', folder)}` shows the cluster "
@@ -173,7 +173,7 @@ def _oldest_first(files: Sequence[SnapshotFile], cluster: Cluster, folder: str) 
     unclear = undated or [file for file in ordered[:-1] if file.time == ordered[-1].time]
     if unclear and len(files) > 1 and cluster.forks:
         one, other = cluster.forks[0]
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"backstay cannot tell which snapshot in `{folder}` is the newest",
             why=f"the name {unclear[-1].path.name} has no clear date, and revisions do not show the order: {one.name} and "
             f"{other.name} have different histories, as after a restore",
@@ -190,7 +190,7 @@ def _refuse_unreadable(files: Sequence[SnapshotFile], instead: SnapshotFile | No
     if file is None:
         return
     step = file.error.next_step if file.error is not None else "run the command as a user who may read it, or with sudo"
-    raise (file.error.kind if file.error is not None else errors.SOURCE_UNREADABLE).error(
+    raise (file.error.restated if file.error is not None else errors.SourceUnreadable)(
         f"`{file.path}` may be the snapshot that you need, but it cannot be read",
         why=file.why,
         next_step=step + (f"; or specify the older file `{fragment('{}', instead.path)}`" if instead else ""),
@@ -207,7 +207,7 @@ def _not_found(found: Survey, cluster: Cluster, folder: str, wanted: Wanted) -> 
     if (end := wanted.end) is not None:
         near = [*[file for file in files if file.time < end][-1:], *[file for file in files if file.time >= end][:1]]
         reasons.append(f"nearest: {', '.join(f'{file.path} of {file.time:%Y-%m-%dT%H:%M:%S}Z' for file in near)}")
-    return errors.POINT_NOT_FOUND.error(
+    return errors.PointNotFound(
         f"`{folder}` has no good snapshot for `{wanted.text}`",
         why="; ".join(reasons),
         next_step=f"specify one file instead of the folder; `{suggest(OWN, 'backstay list {}', folder)}` shows them",

@@ -81,7 +81,7 @@ class BucketFolder:
 def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
     """The specified files, and those in specified folders, each once.
 
-    Raises `SOURCE_NOT_FOUND`, and errors for unreadable folders.
+    Raises `SourceNotFound`, and errors for unreadable folders.
     """
     found: dict[Path, Candidate] = {}
     for source in sources:
@@ -89,9 +89,7 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
             found |= {candidate.path: candidate for candidate in _in_bucket(source)}
             continue
         if not file_status.exists(source):
-            raise errors.SOURCE_NOT_FOUND.error(
-                f"`{source}` does not exist", where=str(source), next_step="check the path"
-            )
+            raise errors.SourceNotFound(f"`{source}` does not exist", where=str(source), next_step="check the path")
         if file_status.is_dir(source):
             try:
                 every = list(_in_folder(source, [source.resolve()]))

@@ -79,7 +79,7 @@ class _Stream:
 
 
 def seal(source: Path, target: NamelessFile, sealing: Sealing, progress: Progress) -> None:
-    """Compress and encrypt `source` into `target`. Raises `ENCRYPTION_FAILED`, `TARGET_FULL`, `INPUT_OUTPUT`."""
+    """Compress and encrypt `source` into `target`. Raises `EncryptionFailed`, `TargetFull`, `InputOutput`."""
     compressor = _zstd() if sealing.compress else None
     with translated(target.directory), _Stream(source, progress, compressor) as stream:
         progress.begin("sealing", source.stat().st_size)

@@ -253,7 +253,7 @@ def deliver(
     """Store the record of a backup, then the backup, and check that it is complete.
 
     If the process is killed in between, only a record is left, and a cleanup removes it later. Raises the errors of the store. If
-    the stored backup differs from what was sent, removes it and raises `STORAGE_BROKEN_OFF`. A backup that cannot be read back at
+    the stored backup differs from what was sent, removes it and raises `StorageBrokenOff`. A backup that cannot be read back at
     the moment stays, because it may be the last good one.
     """
     store, beside = destination.store, record_name(record.file)
@@ -270,12 +270,12 @@ def deliver(
         flaw = _flaw_on_arrival(store, record, reads_back=reads_back)
     except errors.BackstayError as problem:
         what = f"`{record.file}` was sent and exists, but could not be read back"
-        raise problem.kind.error(what, where=store.location, why=problem.why or problem.what) from problem
+        raise problem.restated(what, where=store.location, why=problem.why or problem.what) from problem
     if flaw:
         with contextlib.suppress(errors.BackstayError):
             store.delete(record.file)
             store.delete(beside)
-        raise errors.STORAGE_BROKEN_OFF.error(
+        raise errors.StorageBrokenOff(
             f"the uploaded backup `{record.file}` was incomplete or damaged, and was deleted",
             where=store.location,
             why=flaw,
@@ -284,7 +284,7 @@ def deliver(
 
 def _may_be_there(store: BlobStore, record: BackupRecord, problem: BaseException) -> bool:
     """Whether a backup exists although its upload failed: the backup can be complete even if the answer was lost."""
-    if isinstance(problem, errors.BackstayError) and problem.kind is errors.BLOB_EXISTS:
+    if isinstance(problem, errors.BackstayError) and isinstance(problem, errors.BlobExists):
         return False  # the existing file is not ours
     try:
         return store.stat(record.file).size == record.size

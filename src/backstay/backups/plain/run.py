@@ -83,7 +83,7 @@ def rotate(
     """Make one backup. A destination that could not be opened is given as its `Arrival`.
 
     Failures of single places are in the report. Raises the errors of saving and sealing before anything is sent,
-    `SNAPSHOT_INVALID` for a snapshot smaller than `min_size`, and the first error if no place can be listed.
+    `SnapshotInvalid` for a snapshot smaller than `min_size`, and the first error if no place can be listed.
     """
     places = [_list(place) if isinstance(place, Destination) else place for place in destinations]
     failures = [place.failure for place in places if isinstance(place, Arrival) and place.failure is not None]
@@ -99,7 +99,7 @@ def rotate(
     ):
         if report.size < options.min_size:
             why = f"the snapshot has {report.size} bytes, and --min-size requires {options.min_size} bytes"
-            raise errors.SNAPSHOT_INVALID.error(
+            raise errors.SnapshotInvalid(
                 "the snapshot is too small, so backstay did not keep it",
                 where=report.endpoint,
                 why=why,

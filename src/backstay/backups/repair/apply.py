@@ -54,7 +54,7 @@ def _replace(store: BlobStore, name: str, content: Content, sha256: str | None) 
     copy_to_quarantine(store, name)
     size = store.put(name, content, create_only=False)
     if stored_sha256(store, name) != sha256:
-        raise errors.OBJECT_DAMAGED.error(
+        raise errors.ObjectDamaged(
             f"`{name}` is still damaged after it was replaced",
             where=store.location,
             next_step="check the disks and the log of the storage, then run the command again",

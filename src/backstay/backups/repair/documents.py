@@ -108,7 +108,7 @@ def _recorded_sha256(repository: Repository, lineage: str, sequence: int, seen: 
 def lost_manifests(repository: Repository, seen: SeenManifests) -> tuple[ManifestRange, ...]:
     """The manifests that are missing, damaged or replaced, and not written off yet.
 
-    Raises `REPOSITORY_NEWER`, and `REPOSITORY_ROLLED_BACK` if a trust document is missing.
+    Raises `RepositoryNewer`, and `RepositoryRolledBack` if a trust document is missing.
     """
     accepted = written_off(repository)
     listed = listed_manifests(repository)

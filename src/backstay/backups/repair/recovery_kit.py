@@ -31,7 +31,7 @@ def open_remains(
 ) -> Repository:
     """Open a damaged repository read-only. `roots` are the public root keys of the given kits.
 
-    Raises `SIGNING_KEY_INVALID` for the kit of another repository, and the errors of `open_repository` and `require_seen`.
+    Raises `SigningKeyInvalid` for the kit of another repository, and the errors of `open_repository` and `require_seen`.
     """
     view = OverlayStore(store)
     overlay_documents(view, list(filter(None, [state.root_documents()])), ROOT_DOCUMENTS, repository_id)
@@ -82,7 +82,7 @@ def _description(
     description = decode_description(data)
     require_description(trust, data)
     if set(roots).isdisjoint((*description.root, trust.root)):
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "the recovery kit belongs to another repository",
             where=store.location,
             next_step="give the recovery kit of this repository with --identity FILE",
@@ -118,7 +118,7 @@ def _assumed_trust(store: BlobStore, repository_id: str) -> Trust:
                 data = read_all(store, blob.name, limit_bytes=LARGEST_DOCUMENT)
                 manifests.append(decode_manifest(data, *position, repository_id, sha256_text(data)))
     if not manifests:
-        raise errors.POINT_NOT_FOUND.error("no backup is left at this location", where=store.location)
+        raise errors.PointNotFound("no backup is left at this location", where=store.location)
     keys = sorted({manifest.writer for manifest in manifests})
     return Trust(
         number=max(manifest.trust for manifest in manifests),

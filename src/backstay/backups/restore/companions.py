@@ -28,11 +28,11 @@ class RestoredCompanions:
 
 
 def require_companions(point: PointReader, directory: Path) -> tuple[Companion, ...]:
-    """List the files that `restore_companions` would write. Raises `COMPANIONS_MISSING`, `TARGET_EXISTS`."""
+    """List the files that `restore_companions` would write. Raises `CompanionsMissing`, `TargetExists`."""
     refuse_occupied(directory)
     listing = companions_of(point)
     if listing is None:
-        raise errors.COMPANIONS_MISSING.error(
+        raise errors.CompanionsMissing(
             "this backup has only the data of etcd, and no files of the control plane", where=point.manifest.where
         )
     return listing.files
@@ -43,7 +43,7 @@ def restore_companions(
 ) -> RestoredCompanions:
     """Write the companions of a point below `directory`, with their owners if `as_root`.
 
-    Raises `COMPANIONS_MISSING`, `COMPANIONS_SEALED`, `OBJECT_DAMAGED`, `TARGET_EXISTS`, and the errors of writing; then nothing
+    Raises `CompanionsMissing`, `CompanionsSealed`, `ObjectDamaged`, `TargetExists`, and the errors of writing; then nothing
     is left behind.
     """
     require_companions(point, directory)
@@ -55,7 +55,7 @@ def restore_companions(
 def write_companions(
     files: Iterable[CompanionFile], directory: Path, *, disk: Disk, as_root: bool
 ) -> RestoredCompanions:
-    """Write `files` below the new `directory`, all or none. Raises `TARGET_EXISTS`, and the errors of writing."""
+    """Write `files` below the new `directory`, all or none. Raises `TargetExists`, and the errors of writing."""
     written = []
     with durable_directory(disk, directory) as temporary, translated(directory):
         made = {temporary}

@@ -112,7 +112,7 @@ def drill(options: DrillOptions, *, disk: Disk, clock: Clock, progress: Progress
     except BackstayError as problem:
         if problem.kind not in _CHECKS:
             raise
-        found = "different" if problem.kind is errors.TRAILER_MISMATCH else problem.why or problem.what
+        found = "different" if isinstance(problem, errors.TrailerMismatch) else problem.why or problem.what
         failed = ServerAnswer(_CHECKS[problem.kind], "as it was saved", found)
         return DrillReport(
             shown(options.source), began, False, "listed", 0, 0, {}, "", tuple(watch.phases), watch.total, (failed,), (),
@@ -123,11 +123,11 @@ def drill(options: DrillOptions, *, disk: Disk, clock: Clock, progress: Progress
 _ETCD_MEMORY_BYTES = 64 << 20
 _INDEX_BYTES_PER_KEY = 400
 _CHECKS = {
-    errors.TRAILER_MISMATCH: "SHA-256 of the file",
-    errors.SNAPSHOT_INVALID: "pages and records of the file",
-    errors.FORMAT_INVALID: "the format of the file",
-    errors.RESTORE_UNPROVEN: "the restored database",
-    errors.MEMBERS_DISAGREE: "the members compared with each other",
+    errors.TrailerMismatch.kind: "SHA-256 of the file",
+    errors.SnapshotInvalid.kind: "pages and records of the file",
+    errors.FormatInvalid.kind: "the format of the file",
+    errors.RestoreUnproven.kind: "the restored database",
+    errors.MembersDisagree.kind: "the members compared with each other",
 }
 """The checks before a server is started, by the error that each one raises."""
 
@@ -199,7 +199,7 @@ def _require_memory(keys: int) -> None:
     needed = _ETCD_MEMORY_BYTES + _INDEX_BYTES_PER_KEY * keys
     available = available_memory()
     if 0 < available < needed:
-        raise errors.MEMORY_EXHAUSTED.error(
+        raise errors.MemoryExhausted(
             "there is too little memory for the etcd of a drill",
             why=f"about {size_text(needed)} are needed, and {size_text(available)} are available",
             next_step=MORE_MEMORY,

@@ -62,7 +62,7 @@ def exactly(key: bytes) -> Selection:
 
 
 def values_at(source: Source, selections: Sequence[Selection], at: Revision) -> Values:
-    """Return the values of one state. Raises `KEY_NOT_FOUND` if a selection has no key in it."""
+    """Return the values of one state. Raises `KeyNotFound` if a selection has no key in it."""
     for selection in selections:
         _require_keys(source, selection, at)
     return lambda selection: source.items(selection, at)
@@ -71,7 +71,7 @@ def values_at(source: Source, selections: Sequence[Selection], at: Revision) -> 
 def plan_keys(
     values: Values, selections: Sequence[Selection], client: Client, overwrite: Set[bytes] = frozenset()
 ) -> list[KeyStep]:
-    """One step for each selected key. Raises `KUBERNETES_KEY` if a key belongs to an API server or is encrypted."""
+    """One step for each selected key. Raises `KubernetesKey` if a key belongs to an API server or is encrypted."""
     steps: dict[bytes, KeyStep] = {}
     living, leases = LiveSource(client), frozenset(client.lease.leases())
     for selection in selections:
@@ -171,7 +171,7 @@ def _batches(items: Iterable[KeyValue]) -> Iterator[list[KeyValue]]:
 def _require_keys(source: Source, selection: Selection, at: Revision) -> None:
     if next(source.keys(selection, at, sizes=False), None) is None:
         name = key_text(selection.prefix)
-        raise errors.KEY_NOT_FOUND.error(
+        raise errors.KeyNotFound(
             f"the source has no key {name if selection.pattern else f'that begins with {name}'}, so nothing was written",
             where=f"revision {at or source.revision}",
             next_step=advice(
@@ -184,7 +184,7 @@ def _require_keys(source: Source, selection: Selection, at: Revision) -> None:
 def _require_foreign_to_kubernetes(item: KeyValue) -> None:
     is_of_kubernetes = item.key == COMPACTION_KEY or item.key.startswith(_KUBERNETES)
     if item.value.startswith(_ENCRYPTED) and not is_of_kubernetes:
-        raise errors.KUBERNETES_KEY.error(
+        raise errors.KubernetesKey(
             f"the value of {key_text(item.key)} is encrypted, so nothing was written",
             next_step=advice(
                 "if `backstay serve` encrypted it, add --encryption-config with the key file of the store; "
@@ -192,7 +192,7 @@ def _require_foreign_to_kubernetes(item: KeyValue) -> None:
             ),
         )
     if is_of_kubernetes or item.value.startswith(_PROTOBUF):
-        raise errors.KUBERNETES_KEY.error(
+        raise errors.KubernetesKey(
             f"the key {key_text(item.key)} belongs to Kubernetes, so nothing was written",
             next_step=f"restore objects through the API server: `{suggest(OWN, 'backstay kube restore SOURCE TYPE/NAME')}`",
         )

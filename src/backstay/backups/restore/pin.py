@@ -16,7 +16,7 @@ def kept_from_deletion(
 ) -> Iterator[Progress]:
     """Pin a point, so that no sweep deletes it. The reader must report to the yielded progress, which renews the pin.
 
-    Raises `POINT_NOT_FOUND` if a sweep has deleted the point since it was chosen. In a read-only storage nothing is pinned.
+    Raises `PointNotFound` if a sweep has deleted the point since it was chosen. In a read-only storage nothing is pinned.
     """
     with pinned(repository, manifest, clock=clock, entropy=entropy, since=since) as pin:
         yield _Renewing(progress, pin)

@@ -64,7 +64,7 @@ def rebuild(
     """Build the file of `point`, at a `revision` of its history if one is given.
 
     With `is_read_back`, the caller reads the written file back and compares its SHA-256 with the recorded one.
-    Raises `POINT_NOT_FOUND` for another revision, `POINT_UNPROVEN` for any difference, and the errors of reading.
+    Raises `PointNotFound` for another revision, `PointUnproven` for any difference, and the errors of reading.
     """
     point.require_revision(revision)
     facts = point.facts
@@ -158,7 +158,7 @@ def _entries_at(point: PointReader, at: int, leases: Set[int]) -> Iterable[Bucke
 
 
 def _compare(point: PointReader, built: CanonicalFile, hash_kv: int) -> None:
-    """Raise `POINT_UNPROVEN` unless the file matches the recorded facts."""
+    """Raise `PointUnproven` unless the file matches the recorded facts."""
     facts = point.facts
     for what, got, wanted in (
         ("SHA-256 of the pages", built.pages_sha256, facts.file.pages_sha256),
@@ -167,7 +167,7 @@ def _compare(point: PointReader, built: CanonicalFile, hash_kv: int) -> None:
         ("HashKV", hash_kv, facts.hash_kv.hash),
     ):
         if got != wanted:
-            raise errors.POINT_UNPROVEN.error(
+            raise errors.PointUnproven(
                 f"the file restored from the backup {point.manifest.id} differs from the original",
                 where=point.manifest.where,
                 why=f"its {what} is {got} instead of {wanted}",

@@ -98,7 +98,7 @@ def is_directory_target(text: str) -> bool:
 def plan_restore(
     point: PointReader, target: Path, *, directory: DataDirOptions | None = None, revision: int | None = None
 ) -> PointPlan:
-    """The plan. Raises `TARGET_EXISTS`, and `POINT_NOT_FOUND` for a revision that the point does not hold."""
+    """The plan. Raises `TargetExists`, and `PointNotFound` for a revision that the point does not hold."""
     manifest, facts = point.manifest, point.facts
     at = facts.revision if revision is None else revision
     point.require_revision(at)
@@ -111,17 +111,17 @@ def plan_restore(
 
 
 def refuse_existing_file(target: Path) -> None:
-    """Raise `TARGET_EXISTS` if anything has the name `target`."""
+    """Raise `TargetExists` if anything has the name `target`."""
     if file_status.exists(target) or file_status.is_symlink(target):
-        raise errors.TARGET_EXISTS.error(f"`{target}` exists", where=str(target))
+        raise errors.TargetExists(f"`{target}` exists", where=str(target))
 
 
 def restore(
     point: PointReader, plan: PointPlan, *, disk: Disk, clock: Clock, entropy: Entropy, progress: Progress
 ) -> RestoredPoint:
-    """Carry out `plan`. Raises the errors of reading and writing, and `POINT_UNPROVEN`; after an error nothing is left behind.
+    """Carry out `plan`. Raises the errors of reading and writing, and `PointUnproven`; after an error nothing is left behind.
 
-    Raises `TARGET_FULL` before anything is read if the disk has too little free space.
+    Raises `TargetFull` before anything is read if the disk has too little free space.
     """
     began = clock.monotonic()
     point = point.to_restore(plan.revision)
@@ -189,7 +189,7 @@ def _place(plan: PointPlan) -> Path:
 
 
 def _require_room(plan: PointPlan, spilled: int, disk: Disk) -> None:
-    """Raise `TARGET_FULL` if the disk has too little free space for the target and the temporary files beside it.
+    """Raise `TargetFull` if the disk has too little free space for the target and the temporary files beside it.
 
     Records are sorted in a temporary file of `spilled` bytes, which is gone before further members get their copies.
     """

@@ -31,7 +31,7 @@ def open_private(
 ) -> PrivateStore:
     """Open the store of `point`, or of a revision of its history, with the same proofs as a restore.
 
-    Raises the errors of reading, `POINT_UNPROVEN`, `TARGET_FULL`, `TARGET_UNWRITABLE`.
+    Raises the errors of reading, `PointUnproven`, `TargetFull`, `TargetUnwritable`.
     """
     with translated(directory), NamelessFile(directory) as nameless:
         if revision is not None and revision > point.facts.revision:

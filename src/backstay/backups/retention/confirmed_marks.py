@@ -24,14 +24,14 @@ def confirmation(backup: str, mark: str) -> str:
 
 
 def confirm_marks(state: Path, confirmations: Iterable[str]) -> None:
-    """Remember these marks. Raises `STATE_UNUSABLE`, and the errors of writing."""
+    """Remember these marks. Raises `StateUnusable`, and the errors of writing."""
     names = set(confirmations)
     for directory in (_directory(state, is_maintainer=False), _directory(state, is_maintainer=True)):
         try:
             directory.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             directory.mkdir(mode=0o700, exist_ok=True)
         except OSError as problem:
-            raise errors.STATE_UNUSABLE.error(
+            raise errors.StateUnusable(
                 "this host cannot remember the deletion", where=str(directory), why=problem.strerror or str(problem)
             ) from problem
         for name in names:

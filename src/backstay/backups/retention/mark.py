@@ -51,11 +51,11 @@ class MarkResult:
 def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime) -> MarkResult:
     """Commit the changes of `plan`: one commit marks the points to delete, another names the points that lose their history.
 
-    Needs no identity. Raises `RETENTION_REFUSED` if guards refuse the plan, `RETENTION_CHANGED` if other maintenance was committed
-    after the plan was made, `SIGNING_KEY_INVALID`, `COMMIT_LOST`.
+    Needs no identity. Raises `RetentionRefused` if guards refuse the plan, `RetentionChanged` if other maintenance was committed
+    after the plan was made, `SigningKeyInvalid`, `CommitLost`.
     """
     if plan.refused:
-        raise errors.RETENTION_REFUSED.error(
+        raise errors.RetentionRefused(
             "the retention plan was refused, so no backup was marked for deletion",
             where=repository.store.location,
             why="these safety checks failed: " + ", ".join(guard.value for guard in plan.refused),
@@ -130,7 +130,7 @@ def undelete(
 ) -> MarkResult:
     """Recall `points` that are marked, or that a sweep has named but not deleted.
 
-    Their history comes back too if it is still stored. Raises `POINT_NOT_EXPIRED` for a point that cannot be recalled, `LEASE_HELD`
+    Their history comes back too if it is still stored. Raises `PointNotExpired` for a point that cannot be recalled, `LeaseHeld`
     if a running sweep might delete one of the points, and the errors of `apply`.
     """
     require_maintainer(repository, key)
@@ -143,7 +143,7 @@ def undelete(
         recallable_ids = {manifest.id for manifest in recallable(catalogue, sizes)}
         for point in points:
             if point.id not in recallable_ids:
-                raise errors.POINT_NOT_EXPIRED.error(
+                raise errors.PointNotExpired(
                     f"the backup {point.id} is not marked for deletion, so there is no deletion to undo",
                     where=repository.store.location,
                 )
@@ -212,8 +212,8 @@ def commit_change(
 ) -> Manifest:
     """Commit a change to a lineage.
 
-    `since` is the number of the last manifest that the caller has read. Raises `RETENTION_CHANGED` if a later manifest is not a
-    backup. Without `only_after_backups`, a later backup raises `RETENTION_CHANGED` too.
+    `since` is the number of the last manifest that the caller has read. Raises `RetentionChanged` if a later manifest is not a
+    backup. Without `only_after_backups`, a later backup raises `RetentionChanged` too.
     """
 
     def refuse_concurrent(manifest: Manifest) -> None:
@@ -239,7 +239,7 @@ def commit_change(
             repository.store, lambda: commit(repository, draft, key, since=since, meanwhile=refuse_concurrent)
         )
     except OvertakenError as problem:
-        raise errors.RETENTION_CHANGED.error(
+        raise errors.RetentionChanged(
             "another command changed the repository at the same time, so this command has stopped",
             where=repository.store.location,
             why=str(problem),
@@ -251,10 +251,10 @@ def commit_change(
 
 
 def require_maintainer(repository: Repository, key: SigningKey) -> None:
-    """Raise `SIGNING_KEY_INVALID` unless the repository accepts maintenance that is signed with `key`."""
+    """Raise `SigningKeyInvalid` unless the repository accepts maintenance that is signed with `key`."""
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "the repository does not trust the signing key of this host, so this host cannot change backups",
             where=repository.store.location,
             why=f"the key {key.public} is not among the valid keys of the repository",
@@ -263,7 +263,7 @@ def require_maintainer(repository: Repository, key: SigningKey) -> None:
         maintainers = ", ".join(
             trusted_writer.label for trusted_writer in repository.trust.writers if trusted_writer.maintains
         )
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             f"the key of {writer.label} may add backups, but not delete them or mark them for deletion",
             where=repository.store.location,
             why=f"only these hosts, the maintainers, may do that: {maintainers}",

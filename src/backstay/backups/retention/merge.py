@@ -140,7 +140,7 @@ def merge(
 
     New runs are sealed with `epoch`, or with a new key. `proven` are the ids of rows that were merged or proven before.
 
-    Raises `LEASE_HELD`, `LEASE_LOST`, `RETENTION_CHANGED`, `KEY_UNAVAILABLE`, `SIGNING_KEY_INVALID`, the errors of reading, and
+    Raises `LeaseHeld`, `LeaseLost`, `RetentionChanged`, `KeyUnavailable`, `SigningKeyInvalid`, the errors of reading, and
     the damage of the catalogue.
     """
     require_maintainer(repository, key)
@@ -255,7 +255,7 @@ def _require_coherent(
 ) -> None:
     """Read all records of the newest and the oldest point that use merged rows.
 
-    Raises `POINT_UNPROVEN`. If a point could not be read before the merge either, the rows are not to blame: somebody with the key
+    Raises `PointUnproven`. If a point could not be read before the merge either, the rows are not to blame: somebody with the key
     of a writer may have forged the point. Then the next point is read.
     """
     by_first_run = rows_by_first_run(merged)

@@ -106,7 +106,7 @@ class Compactions:
         self._known: dict[int, int] = {}
 
     def lowest(self, points: Sequence[Manifest]) -> int:
-        """The lowest compact revision of `points`. Raises `KEY_UNAVAILABLE`."""
+        """The lowest compact revision of `points`. Raises `KeyUnavailable`."""
         return min(self._of(point) for point in points)
 
     def _of(self, point: Manifest) -> int:
@@ -119,7 +119,7 @@ class Compactions:
 
 
 def _require_recipients(repository: Repository, run: RunReference, originals: Sequence[RunReference]) -> None:
-    """Raise `POINT_UNPROVEN` if a recipient can open all originals, but has no slot for the merged run."""
+    """Raise `PointUnproven` if a recipient can open all originals, but has no slot for the merged run."""
     if not repository.is_sealed:
         return
     trusted = {recipient.id for recipient in repository.trust.recipients}
@@ -131,7 +131,7 @@ def _require_recipients(repository: Repository, run: RunReference, originals: Se
 
     lost = set.intersection(*(readers(original) for original in originals)) - readers(run)
     if lost:
-        raise errors.POINT_UNPROVEN.error(
+        raise errors.PointUnproven(
             f"to save space, a host has merged several data files of backups into one file, but {len(lost)} of the repository's "
             "recipients cannot decrypt that file",
             where=run.name,

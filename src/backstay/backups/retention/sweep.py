@@ -192,11 +192,11 @@ def sweep(
     """Delete the points that were marked at least `grace` ago, and objects that no manifest names.
 
     With `policies`, a point is deleted only if its cluster has a policy, and that policy drops it too. Without any policy,
-    `RETENTION_REFUSED` is raised if more than a fifth of all points would be deleted, unless `allow_many` is set. Runs that a
+    `RetentionRefused` is raised if more than a fifth of all points would be deleted, unless `allow_many` is set. Runs that a
     merged run has replaced are deleted only if their row is in `proven`, or if this host has an identity and can prove the row now.
 
     Without a `key`, nothing is committed, and only objects that earlier sweeps named are deleted; this is the mode for copies.
-    Raises `LEASE_HELD`, `LEASE_LOST`, `SIGNING_KEY_INVALID`, `RETENTION_CHANGED`, and the damage of the catalogue.
+    Raises `LeaseHeld`, `LeaseLost`, `SigningKeyInvalid`, `RetentionChanged`, and the damage of the catalogue.
     """
     if key is not None:
         require_maintainer(repository, key)
@@ -367,7 +367,7 @@ def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
     removed = sum(point.id not in plan.deleted_by_hand for point in plan.remove_points)
     without_history = len(plan.remove_history_of)
     if without_history > LARGEST_SHARE * plan.points:
-        raise errors.RETENTION_REFUSED.error(
+        raise errors.RetentionRefused(
             f"{without_history} of {plan.points} backups would lose their older revisions: each would keep only the state "
             "at the time when it was made",
             where=repository.store.location,
@@ -378,7 +378,7 @@ def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
             ),
         )
     if removed > LARGEST_SHARE * plan.points:
-        raise errors.RETENTION_REFUSED.error(
+        raise errors.RetentionRefused(
             f"{removed} of {plan.points} backups would be deleted for good",
             where=repository.store.location,
             why="without --allow-many, at most a fifth of all backups may be deleted at once",

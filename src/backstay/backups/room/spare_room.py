@@ -38,7 +38,7 @@ def require_spare_room(
     scratch: Path | None = None,
     database_bytes: int = 0,
 ) -> None:
-    """Raise `TARGET_FULL` unless the scheduled backups have their room until what is stored now expires.
+    """Raise `TargetFull` unless the scheduled backups have their room until what is stored now expires.
 
     `configured` are the locations of all copies in backstay.toml. `scratch` may be on the same disk. Without a `policy`, only the
     next backups count.

@@ -44,7 +44,7 @@ def _mode_in(answer: HttpResponse) -> str:
 
 
 class ObjectLocks:
-    """The locks of one bucket; every request is tried once. Raises `STORAGE_*`, `LOCK_UNSUPPORTED`, `BLOB_NOT_FOUND`."""
+    """The locks of one bucket; every request is tried once. Raises `STORAGE_*`, `LockUnsupported`, `BlobNotFound`."""
 
     def __init__(self, requests: BucketRequests, mode: str) -> None:
         self._requests, self._mode = requests, mode
@@ -53,11 +53,11 @@ class ObjectLocks:
         self._refusal: errors.BackstayError | None = None
 
     def refusal(self) -> errors.BackstayError | None:
-        """Why the bucket cannot lock objects: `LOCK_UNSUPPORTED` or `STORAGE_DENIED`. None if it can.
+        """Why the bucket cannot lock objects: `LockUnsupported` or `StorageDenied`. None if it can.
 
         The answer of the bucket is kept, so later calls send no request.
         Servers without locks answer this request in many ways. So every failure means "no locks", and all other operations still
-        work. Only a passing failure is different: it raises `STORAGE_BUSY`, and the next call asks again.
+        work. Only a passing failure is different: it raises `StorageBusy`, and the next call asks again.
         """
         if not self._asked:
             self._refusal = self._find_refusal()
@@ -93,7 +93,7 @@ class ObjectLocks:
         if code in _NONE or (code in _CANNOT and self.refusal() is None):
             return None
         if answer.status == 405 and self.refusal() is None:  # the object was deleted, and only a delete marker is left
-            raise errors.BLOB_NOT_FOUND.error(f"the object `{path}` does not exist", where=self._requests.location)
+            raise errors.BlobNotFound(f"the object `{path}` does not exist", where=self._requests.location)
         raise self._error(answer, path)
 
     def lock(self, path: str, until: datetime) -> None:
@@ -123,7 +123,7 @@ class ObjectLocks:
         except (errors.LockUnsupported, errors.StorageDenied) as problem:
             self._extend(path, before, until)
             if self._default_mode == before.mode == "governance":
-                raise errors.STORAGE_DENIED.error(
+                raise errors.StorageDenied(
                     "new objects are locked in governance mode, although the location says `lock=compliance`",
                     where=self._requests.location,
                     why="the bucket's default retention has that mode, and the storage refuses to change it",
@@ -150,7 +150,7 @@ class ObjectLocks:
         raise self._unsupported("the server ignores requests about locks")
 
     def _unsupported(self, why: str) -> errors.BackstayError:
-        return errors.LOCK_UNSUPPORTED.error(
+        return errors.LockUnsupported(
             "this bucket does not support object lock", where=self._requests.location, why=why
         )
 
@@ -160,6 +160,6 @@ class ObjectLocks:
         if code in _CANNOT or answer.status in (405, 501):
             return self._unsupported(reason_of(answer))
         if code == "NoSuchKey" or (answer.status == 404 and not code):
-            return errors.BLOB_NOT_FOUND.error(f"the object `{path}` does not exist", where=self._requests.location)
+            return errors.BlobNotFound(f"the object `{path}` does not exist", where=self._requests.location)
         what = f"cannot lock `{path}`" if path else "cannot find out whether the bucket supports locks"
         return self._requests.refused(answer, what)

@@ -27,7 +27,7 @@ from backstay.runtime.clock import Clock
 
 
 def virtual_host(bucket: str, service: str) -> str:
-    """The service's address with the bucket in its host. Raises `LOCATION_INVALID` where the host is an IP address."""
+    """The service's address with the bucket in its host. Raises `LocationInvalid` where the host is an IP address."""
     url = urlsplit(service)
     host = url.hostname or ""
     if host.startswith(f"{bucket.lower()}."):  # the user has already added the bucket
@@ -71,7 +71,7 @@ class BucketRequests:
         self.location = location
 
     def ask(self, method: str, path: str, query: str, body: bytes = b"") -> HttpResponse:
-        """The answer; `query` is in canonical form. Raises `STORAGE_UNREACHABLE`, and `STORAGE_DENIED` without credentials."""
+        """The answer; `query` is in canonical form. Raises `StorageUnreachable`, and `StorageDenied` without credentials."""
         address = self._place
         # Escape every byte that is reserved in S3, in the request and in the signed text.
         target = quote(f"{address.path.rstrip('/')}/{path}", safe="/-_.~")
@@ -86,25 +86,25 @@ class BucketRequests:
             url = f"{address.scheme}://{address.netloc}{target}?{query}"
             return exchange(method, url, body, signed, authority_pem=self._authority, environment=self._proxies)
         except NoCredentials as problem:
-            raise errors.STORAGE_DENIED.error(
+            raise errors.StorageDenied(
                 "backstay found no usable credentials for the bucket",
                 where=self.location,
                 why=str(problem),
                 next_step="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the pod or machine a role",
             ) from problem
         except NoAnswer as problem:
-            raise errors.STORAGE_UNREACHABLE.error(
+            raise errors.StorageUnreachable(
                 "the server of the bucket does not answer", where=self.location, why=str(problem)
             ) from problem
 
     def refused(self, answer: HttpResponse, what: str) -> errors.BackstayError:
         """The declared error for an unexpected answer."""
-        make = errors.STORAGE_FAILED
+        make: type[errors.BackstayError] = errors.StorageFailed
         if code_of(answer) in DENIED or answer.status in (401, 403):
-            make = errors.STORAGE_DENIED
+            make = errors.StorageDenied
         elif answer.status >= 500 or answer.status in BUSY:
-            make = errors.STORAGE_BUSY
-        return make.error(what, where=self.location, why=reason_of(answer))
+            make = errors.StorageBusy
+        return make(what, where=self.location, why=reason_of(answer))
 
 
 def code_of(answer: HttpResponse) -> str:
@@ -145,7 +145,7 @@ def listed(requests: BucketRequests, folder: str, after: str = "") -> Iterator[t
                 yield unquote_plus(_text(found, "Key")), int(_text(found, "Size")), time
             token = _text(page, "NextContinuationToken") if _text(page, "IsTruncated") == "true" else ""
         except (ElementTree.ParseError, ValueError) as problem:
-            raise errors.STORAGE_FAILED.error(
+            raise errors.StorageFailed(
                 "cannot list the objects in the bucket",
                 where=requests.location,
                 why="the server's answer is not a list of objects in S3's format",

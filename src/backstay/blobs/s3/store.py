@@ -126,7 +126,7 @@ class S3BlobStore(ObjectBlobStore):
             try:
                 proxy = proxy_for(options.endpoint, options.proxies)
             except UnsupportedProxy as problem:
-                raise errors.STORAGE_UNREACHABLE.error(str(problem), next_step="correct HTTPS_PROXY") from problem
+                raise errors.StorageUnreachable(str(problem), next_step="correct HTTPS_PROXY") from problem
             self._relay = Relay(options.endpoint, options.authority, proxy)
         through = self._relay.address if self._relay else ""
         self._part_options = options

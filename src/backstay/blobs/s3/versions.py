@@ -83,7 +83,7 @@ def _older_versions(requests: BucketRequests, prefix: str) -> Iterator[_Version]
                     modified = datetime.fromisoformat(_text(found, "LastModified"))
                     yield _Version(Blob(name, int(_text(found, "Size")), modified), _text(found, "VersionId"))
         except (ParseError, ValueError) as problem:
-            raise errors.STORAGE_FAILED.error(
+            raise errors.StorageFailed(
                 "cannot list the versions in the bucket",
                 where=requests.location,
                 why="the server's answer is not a list of versions in S3's format",

@@ -105,31 +105,31 @@ class SftpConnection:
             return not_found(self, name)
         if isinstance(problem, asyncssh.HostKeyNotVerifiable):
             what = "the file `known_hosts` does not have the host key that the server sent"
-            return errors.STORAGE_HOST_UNKNOWN.error(what, where=where, why=why, next_step=self._about_host_key())
+            return errors.StorageHostUnknown(what, where=where, why=why, next_step=self._about_host_key())
         if isinstance(problem, socket.gaierror):
             why = f"this host cannot resolve the name {self.options.host}"
             step = "correct the host in the location; for a name from ~/.ssh/config, write its HostName, Port and User"
-            return errors.STORAGE_UNREACHABLE.error(what, where=where, why=why, next_step=step)
+            return errors.StorageUnreachable(what, where=where, why=why, next_step=step)
         if isinstance(problem, asyncssh.ChannelOpenError) and problem.code == OPEN_CONNECT_FAILED:
-            return errors.STORAGE_UNREACHABLE.error(what, where=where, why=why)  # lost, or too many sessions
+            return errors.StorageUnreachable(what, where=where, why=why)  # lost, or too many sessions
         if isinstance(problem, asyncssh.ChannelOpenError):
             why = f"the server accepts SSH, but not SFTP: {why}"
             step = "enable SFTP: on a NAS among its file services, for OpenSSH with `Subsystem sftp internal-sftp` in sshd_config"
-            return errors.STORAGE_UNSUPPORTED.error(what, where=where, why=why, next_step=step)
+            return errors.StorageUnsupported(what, where=where, why=why, next_step=step)
         if isinstance(problem, asyncssh.PermissionDenied):
-            return errors.STORAGE_DENIED.error(what, where=where, why=why, next_step=self._about_login())
+            return errors.StorageDenied(what, where=where, why=why, next_step=self._about_login())
         if isinstance(problem, _DENIED):
-            return errors.STORAGE_DENIED.error(what, where=where, why=why)
+            return errors.StorageDenied(what, where=where, why=why)
         if isinstance(problem, _FULL):
-            return errors.STORAGE_FULL.error(what, where=where, why=why)
+            return errors.StorageFull(what, where=where, why=why)
         if isinstance(problem, asyncssh.SFTPOpUnsupported):
-            return errors.STORAGE_UNSUPPORTED.error(what, where=where, why=why)
+            return errors.StorageUnsupported(what, where=where, why=why)
         if isinstance(problem, _LOST):
             self._session = None
-            return errors.STORAGE_UNREACHABLE.error(what, where=where, why=why)
+            return errors.StorageUnreachable(what, where=where, why=why)
         if isinstance(problem, asyncssh.SFTPFailure) and self._is_full():
-            return errors.STORAGE_FULL.error(what, where=where, why=why)
-        return errors.STORAGE_FAILED.error(what, where=where, why=why)
+            return errors.StorageFull(what, where=where, why=why)
+        return errors.StorageFailed(what, where=where, why=why)
 
     def _is_full(self) -> bool:
         """Version 3 of the protocol reports only "failure" for a full disk, but the server may report the free space."""
@@ -176,7 +176,7 @@ class SftpConnection:
         options = self.options
         if not file_status.is_file(options.known_hosts):
             why = f"the file `{options.known_hosts}` does not exist"
-            raise errors.STORAGE_HOST_UNKNOWN.error(
+            raise errors.StorageHostUnknown(
                 "the SSH host key of the server is unknown",
                 where=self.location,
                 why=why,
@@ -208,7 +208,7 @@ class SftpConnection:
         return _Session(connection, client)
 
     async def _create_root(self, client: asyncssh.SFTPClient) -> None:
-        """Create the missing directory if the options allow it. Otherwise raises `STORAGE_ABSENT`."""
+        """Create the missing directory if the options allow it. Otherwise raises `StorageAbsent`."""
         why = ""
         if self.options.creates:
             try:
@@ -221,7 +221,7 @@ class SftpConnection:
                 why = f"the user {self.options.user} cannot create it: {problem.reason}"
             else:
                 return
-        raise errors.STORAGE_ABSENT.error(
+        raise errors.StorageAbsent(
             f"the directory `{self._root}` does not exist on the SFTP server",
             where=self.location,
             why=why,
@@ -239,7 +239,7 @@ class SftpConnection:
                 if "passphrase" in str(problem).lower():
                     self._locked = str(path)
                 if self.options.key_chosen:
-                    raise errors.STORAGE_DENIED.error(
+                    raise errors.StorageDenied(
                         "cannot use the SSH key",
                         where=str(path),
                         why=str(problem),

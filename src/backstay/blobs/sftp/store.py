@@ -90,7 +90,7 @@ class SftpStore:
                 chunk = self._connection.run(self._read(file, min(CHUNK_BYTES, end - offset), offset), name)
                 if not chunk:
                     why = f"the file became shorter during the reading: it had {size} bytes, and now has {offset}"
-                    raise errors.STORAGE_BROKEN_OFF.error(f"cannot read `{name}`", where=self.location, why=why)
+                    raise errors.StorageBrokenOff(f"cannot read `{name}`", where=self.location, why=why)
                 offset += len(chunk)
                 yield chunk
         finally:

@@ -11,7 +11,7 @@ from backstay.blobs.wrappers.base import ForwardingStore
 
 
 class ReadOnlyStore(ForwardingStore):
-    """`inner` for reading. `put`, `delete` and `lock` raise `STORAGE_READ_ONLY`."""
+    """`inner` for reading. `put`, `delete` and `lock` raise `StorageReadOnly`."""
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         raise self._refusal(f"`{name}` was not written")
@@ -23,4 +23,4 @@ class ReadOnlyStore(ForwardingStore):
         raise self._refusal(f"`{name}` was not locked")
 
     def _refusal(self, what: str) -> errors.BackstayError:
-        return errors.STORAGE_READ_ONLY.error(what, where=self.location)
+        return errors.StorageReadOnly(what, where=self.location)

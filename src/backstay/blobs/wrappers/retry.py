@@ -57,7 +57,7 @@ def _final_error(last: errors.BackstayError, attempts: Sequence[Attempt]) -> err
     before = f"; before that: {', '.join(others)}" if others else ""
     why = f"{last.why}; {tried}{before}" if last.why else f"{tried}{before}"
     history = "\n".join(f"{attempt.seconds:.3f} s: {attempt.code}: {attempt.text}" for attempt in attempts)
-    return last.kind.error(last.what, where=last.where, why=why, next_step=last.next_step, details=history)
+    return last.restated(last.what, where=last.where, why=why, next_step=last.next_step, details=history)
 
 
 class _Trial:
@@ -108,7 +108,7 @@ class RetryingStore(ForwardingStore):
             try:
                 return self._inner.put(name, content, create_only=create_only)
             except errors.BackstayError as error:
-                if error.kind is errors.BLOB_EXISTS and trial.failed_before:
+                if isinstance(error, errors.BlobExists) and trial.failed_before:
                     return self._ours(name, content, error)
                 if not can_repeat(content):
                     raise

@@ -59,7 +59,7 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
         state = place.state.maintainer if maintainer else place.state
         known = admitted_writer(place.repository, state)
         if known is not None and writer not in ("", known.label):
-            raise errors.TARGET_EXISTS.error(
+            raise errors.TargetExists(
                 f"the repository already trusts the key of this host, with the name `{known.label}`",
                 where=place.repository.store.location,
                 next_step="nothing to do: this host can already sign with this key",

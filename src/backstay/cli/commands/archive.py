@@ -132,13 +132,13 @@ def _keep_configured(
     scratch: Path | None,
     stopped: threading.Event,
 ) -> None:
-    """Archive the clusters of the configuration until the command is stopped. Raises `USAGE` if no tier has an archive."""
+    """Archive the clusters of the configuration until the command is stopped. Raises `Usage` if no tier has an archive."""
     file = chosen_file(call.access.config)
     configuration = load(file)
     chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
     archived = [configured for configured in chosen if configured.tier.archive is not None]
     if not archived:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
             next_step=f'in {file}, add `archive = "7d"` to the section of the cluster\'s tier. A built-in tier has no section. '
@@ -195,7 +195,7 @@ class _Reports:
     def status(self, status: FollowerStatus) -> None:
         """Draw the status on a terminal. Report each new problem once, and its end."""
         if resent := resent_text(self._status, status):
-            self._call.reporting.warn(resent, code=errors.OBJECT_MISSING.code)
+            self._call.reporting.warn(resent, code=errors.ObjectMissing.kind.code)
         self._status = status
         self._progress.finish()
         if status.known is not None:

@@ -241,12 +241,12 @@ def _back_up_to_one(call: RepositoryCall, request: BackupRequest, tags: tuple[st
 
 
 def _with_repository(call: RepositoryCall) -> RepositoryCall:
-    """`call` for the repository that it names, or for the only one in backstay.toml. Raises `USAGE`, also for plain files."""
+    """`call` for the repository that it names, or for the only one in backstay.toml. Raises `Usage`, also for plain files."""
     if call.location:
         return _call_for(call, call.name)
     names = [named.entry.name for named in configured_repositories(call.access.config, call.environment)]
     if len(names) != 1:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "you must specify the repository, or a cluster of backstay.toml",
             why="all copies get only the backup of such a cluster, with its own endpoints and companions",
             next_step=f"add --cluster NAME, or one of these repositories: {', '.join(names) or 'none'}",
@@ -326,17 +326,15 @@ def _show_plan(call: RepositoryCall, backup: ManualBackup, places: Sequence[str]
 
 
 def _reason(hold: bool, reason: str, tags: tuple[str, ...]) -> str:
-    """The reason to protect the backup; empty without --hold. Raises `USAGE`."""
+    """The reason to protect the backup; empty without --hold. Raises `Usage`."""
     if reason and not hold:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--reason works only together with --hold",
             where="--reason",
             next_step="add --hold to protect the backup from deletion, or leave out --reason",
         )
     if len(reason) > LONGEST_REASON:
-        raise errors.USAGE.error(
-            f"the text of --reason must have at most {LONGEST_REASON} characters", where="--reason"
-        )
+        raise errors.Usage(f"the text of --reason must have at most {LONGEST_REASON} characters", where="--reason")
     return (reason.strip() or ", ".join(tags)[:LONGEST_REASON] or "protected from the beginning") if hold else ""
 
 

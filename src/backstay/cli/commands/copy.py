@@ -106,7 +106,7 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
 
 
 def _check_first_copy(call: RepositoryCall, source: Repository, location: str, destination: BlobStore) -> None:
-    """Raise `USAGE` if `destination` is empty, and a cluster backs up to both it and a repository with the ID of `source`."""
+    """Raise `Usage` if `destination` is empty, and a cluster backs up to both it and a repository with the ID of `source`."""
     configuration = call.access.find_configuration()
     target = call.access.storage_name(location)
     if configuration is None or not target or any(destination.list(object_names.TRUST)):

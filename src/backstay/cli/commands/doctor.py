@@ -224,21 +224,21 @@ def command(
 
 
 def selected(only: str, skip: str) -> tuple[Check, ...]:
-    """The checks that the flags select. Raises `USAGE` for an unknown name."""
+    """The checks that the flags select. Raises `Usage` for an unknown name."""
     wanted = _names_in(only)
     unwanted = _names_in(skip)
     if unknown := [name for name in wanted if name not in NAMES]:
-        raise errors.USAGE.error(f"doctor has no check {unknown[0]!r}", next_step=f"the checks are {', '.join(NAMES)}")
+        raise errors.Usage(f"doctor has no check {unknown[0]!r}", next_step=f"the checks are {', '.join(NAMES)}")
     return tuple(check for check in ALL if (not wanted or check.name in wanted) and check.name not in unwanted)
 
 
 def _skipped_codes(skip: str) -> tuple[str, ...]:
-    """The codes of findings in --skip. Raises `USAGE` for a word that is neither a code nor a check."""
+    """The codes of findings in --skip. Raises `Usage` for a word that is neither a code nor a check."""
     codes = tuple(name for name in _names_in(skip) if name not in NAMES)
     if not catalogue().keys() >= set(codes):
         load_findings()
     if unknown := [code for code in codes if code not in catalogue()]:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"doctor has no check or warning {unknown[0]!r}",
             next_step=f"-v shows the code of each warning; the checks are {', '.join(NAMES)}",
         )
@@ -251,14 +251,14 @@ def _names_in(text: str) -> list[str]:
 
 def _refuse_wrong_usage(before_upgrade: str, *, fix: bool, cause: str, undo: bool) -> None:
     if before_upgrade and minor_of(before_upgrade) is None:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{before_upgrade!r} is not a release of etcd", next_step="write the release as 3.6 or 3.6.16"
         )
     if fix and undo:
-        raise errors.USAGE.error("--fix and --undo cannot be used together", next_step="use one of them")
+        raise errors.Usage("--fix and --undo cannot be used together", next_step="use one of them")
     if cause and not fix:
-        raise errors.USAGE.error("--cause needs --fix", next_step="add --fix")
+        raise errors.Usage("--cause needs --fix", next_step="add --fix")
     if cause and cause not in CAUSES:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{cause!r} is not a valid value of --cause", next_step=f"the causes are {', '.join(sorted(CAUSES))}"
         )

@@ -33,7 +33,7 @@ def examine_statefulset(
     refuse_other_options((*OPTIONS, "--only", "--skip", "--user", "--password", "--fix"), "--statefulset")
     if set(checks).isdisjoint(CHECKS):
         known = ", ".join(check.name for check in CHECKS)
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "none of these checks applies to pods", next_step=f"with --statefulset, the checks are {known}"
         )
     connection = ask_password(connection)

@@ -27,7 +27,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import columns, pairs, printable
 from backstay.cli.output.times import moment
 from backstay.durable import LocalDisk
-from backstay.errors import KEY_UNAVAILABLE, ExitStatus, RepositoryMissing
+from backstay.errors import ExitStatus, KeyUnavailable, RepositoryMissing
 from backstay.errors.findings import Finding
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.verification_results import DRILLED
@@ -175,7 +175,7 @@ def _drill_repository(
 ) -> tuple[DrillReport, str, tuple[Finding, ...]]:
     """Verify a backup, drill it, and store the signed result. Returns also the backup in words, and its assessment.
 
-    If the verification fails, the report says so, and there is no drill. Raises `KEY_UNAVAILABLE` if no identity opens the backup:
+    If the verification fails, the report says so, and there is no drill. Raises `KeyUnavailable` if no identity opens the backup:
     such a backup may be valid, so it gets no report.
     """
     reports: list[DrillReport] = []
@@ -196,7 +196,7 @@ def _drill_repository(
             spill=scratch, entropy=os.urandom, progress=progress, drill=drilled, clock=clock,
         )  # fmt: skip
         if any(finding.code == POINT_SEALED.code for finding in verified.all_findings):
-            raise KEY_UNAVAILABLE.error(
+            raise KeyUnavailable(
                 "none of the given private keys can decrypt this backup", where=f"{location}@{chosen.id}"
             )
         unstored = store_fact(repository, state_of(access, repository), verified, DRILLED)

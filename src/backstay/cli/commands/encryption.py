@@ -66,7 +66,7 @@ def _replace(file: Path, content: bytes) -> None:
     """Replace the content of `file` in one step, so that the old keys cannot be lost."""
     with durable_file(LocalDisk(), file, mode=_MODE, replaces=True) as new:
         if not new.keeps_access:
-            raise errors.TARGET_UNWRITABLE.error(
+            raise errors.TargetUnwritable(
                 f"the owner and group of `{file}` cannot be kept, so no key was added",
                 where=str(file),
                 why="the server might not be able to read the file any more",

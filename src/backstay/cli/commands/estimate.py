@@ -90,7 +90,7 @@ class Schedule:
         try:
             self.estimate: Estimate = estimate(self.interval, every, keep)
         except ValueError as problem:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "the time to keep backups is too short",
                 where="--keep",
                 why=str(problem),
@@ -103,7 +103,7 @@ def _period(where: str, text: str) -> timedelta:
     try:
         return Period.parse(text).length
     except ValueError as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{text!r} is not a length of time such as 15m or 90d", where=where, why=str(problem)
         ) from problem
 

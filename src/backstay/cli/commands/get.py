@@ -93,11 +93,11 @@ def get(
     """
     key, at = key_bytes(wanted), Revision(revision)
     if not key:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the argument KEY is empty", next_step=advice("specify a key; `backstay keys SOURCE` lists all keys")
         )
     if history and form == ValueForm.RAW.value:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--as raw prints one value, and --history prints several",
             next_step="remove --history, and choose the version with --revision",
         )
@@ -112,7 +112,7 @@ def get(
             _print_history(call, past, ValueForm(form), show_secrets=show_secrets)
             return
         if item is None:
-            raise errors.KEY_NOT_FOUND.error(
+            raise errors.KeyNotFound(
                 f"the key {key_text(key)} does not exist", where=f"{source}, revision {at or opened.revision}"
             )
     _print(call, item, ValueForm(form), is_redacted=is_secret(item) and not show_secrets)
@@ -121,7 +121,7 @@ def get(
 def _print(call: Call, item: KeyValue, form: ValueForm, *, is_redacted: bool) -> None:
     if form is ValueForm.RAW:
         if is_redacted:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"{key_text(item.key)} is a Secret, whose value is hidden",
                 next_step="add --show-secrets to print the value",
             )

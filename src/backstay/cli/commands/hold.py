@@ -70,10 +70,10 @@ def _state_text(hold: Hold, now: datetime) -> str:
 
 
 def _parse_until(text: str, now: datetime) -> datetime:
-    """The time in `text`, in UTC; for a date, the end of that day. Raises `USAGE` if the time is not after `now`."""
+    """The time in `text`, in UTC; for a date, the end of that day. Raises `Usage` if the time is not after `now`."""
     time = given_time(text, "--until", is_end=True)
     if time <= now:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the protection cannot end at `{text}`, which is in the past",
             where="--until",
             why=f"the time is now {time_plain(now)}",
@@ -115,9 +115,9 @@ def add(call: RepositoryCall, *, backup: str | None, at: str, cluster: str, reas
     now = call.now()
     end = _parse_until(until, now) if until else None
     if not reason.strip() or len(reason) > LONGEST_REASON:
-        raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
+        raise errors.Usage(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
     if backup is not None and at != LATEST:
-        raise errors.USAGE.error(f"you named two backups: `{backup}`, and `{at}` with --at")
+        raise errors.Usage(f"you named two backups: `{backup}`, and `{at}` with --at")
     copies = call.all_copies(cluster)
     chosen = copies.choose(at if backup is None else backup)
     holds = {copy.place: Hold("", now, reason, end, (copy.id,)) for copy in chosen.copies}
@@ -218,11 +218,11 @@ def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str,
     Even if the backup has expired, `retention sweep` keeps it for one more day by default.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
-        raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
+        raise errors.Usage(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
     if hold is None:
         return _accept_loss(call, cluster, given_time(at, "--at") if at else None, reason)
     if at or cluster:
-        raise errors.USAGE.error("--at and --cluster choose a loss, so they cannot be combined with HOLD")
+        raise errors.Usage("--at and --cluster choose a loss, so they cannot be combined with HOLD")
     return _remove_named(call, hold, reason)
 
 
@@ -286,7 +286,7 @@ def _remove_named(call: RepositoryCall, word: str, reason: str) -> int:
     elif released := in_state((backup for backup in named if backup.has_id(word)), State.KEPT, State.MARKED):
         _release_backup(call, copies, released[0], reason)
     else:
-        unknown = errors.USAGE.error(
+        unknown = errors.Usage(
             f"no backup is protected by a hold with the id `{word}`",
             where=call.location,
             why="there is no hold and no backup with this id",
@@ -302,11 +302,11 @@ def _remove_named(call: RepositoryCall, word: str, reason: str) -> int:
 
 
 def _holds_of(backups: Sequence[Backup], holds: Sequence[SharedHold], word: str) -> list[SharedHold]:
-    """The hold that a person has put on one of `backups`. Raises `USAGE` for several, because one may be somebody else's."""
+    """The hold that a person has put on one of `backups`. Raises `Usage` for several, because one may be somebody else's."""
     by_hand = (hold for hold in holds if hold.first.break_kind is None)
     found = [hold for hold in by_hand if any(map(hold.protects, backups))]
     if len({(hold.first.points, hold.first.reason) for hold in found}) > 1:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{word}` fits {len(found)} holds",
             why="; ".join(f"{hold.first.id}: {escaped(hold.first.reason)}" for hold in found),
             next_step="write the id of the hold",
@@ -342,7 +342,7 @@ def _end_holds(
 
 
 def _release_backup(call: RepositoryCall, copies: AllCopies, backup: Backup, reason: str) -> None:
-    """Let a backup expire with which no later one was compared. Raises `USAGE` for any other backup."""
+    """Let a backup expire with which no later one was compared. Raises `Usage` for any other backup."""
     refusals = copies.run_on([backup], lambda place, own: _why_not_released(place, own[0], call.now()))
     waiting = only_copies([backup], lambda copy: copy.place in refusals and refusals[copy.place] is None)
     if not waiting:
@@ -374,4 +374,4 @@ def _why_not_released(place: Place, copy: BackupCopy, now: datetime) -> errors.B
         why = "it is the newest backup, and the next one will be compared with it"
     else:
         return None
-    return errors.USAGE.error(f"`{copy.id}` cannot be released", where=place.name, why=why, next_step=next_step)
+    return errors.Usage(f"`{copy.id}` cannot be released", where=place.name, why=why, next_step=next_step)

@@ -96,7 +96,7 @@ def command(
     To look at the files without a repository, use `backstay list DIR`.
     """
     if not sources:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "`import` needs the files first, and then the repository",
             next_step="add what is missing; without a repository, "
             f"`{suggest(OWN, 'backstay verify {}', call.location)}` says which files of a folder are good",
@@ -184,11 +184,11 @@ def _say_what_expires(report: ImportReport, cluster: str, call: RepositoryCall) 
 
 
 def zone_of(name: str) -> tzinfo:
-    """The time zone that is called `name`. Raises `USAGE`."""
+    """The time zone that is called `name`. Raises `Usage`."""
     try:
         return read_zone(name)
     except ValueError as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{name}` is not a time zone", where="--zone", next_step="write a time zone such as Europe/Berlin"
         ) from problem
 

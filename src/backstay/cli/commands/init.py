@@ -107,7 +107,7 @@ def command(
     """
     parse_location(call.location)  # report an invalid location before any other error
     if plaintext and (recipient or offline_recipient or new_identity or call.access.passphrase):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--plaintext cannot be combined with --recipient, --offline-recipient, --new-identity or --passphrase",
             why="--plaintext stores the backups without encryption",
             next_step="to encrypt the backups, leave out --plaintext",
@@ -177,7 +177,7 @@ def _check_key_files(files: Mapping[str, Path | None]) -> None:
         if path is None:
             continue
         if file_status.exists(path):
-            raise errors.TARGET_EXISTS.error(f"`{path}` exists", where=str(path))
+            raise errors.TargetExists(f"`{path}` exists", where=str(path))
         require_outside_git(path, option)
 
 
@@ -278,7 +278,7 @@ def _labelled(text: str, default: str) -> tuple[str, str]:
     if not separator or not label:
         label, public = default, text
     if os.path.isfile(public):
-        raise errors.RECIPIENT_INVALID.error(
+        raise errors.RecipientInvalid(
             f"`{public}` is a file, but a recipient is a public key",
             next_step=advice(
                 "write the key itself, age1...; for a file with a secret key, use `backstay init REPO --identity FILE`"

@@ -97,7 +97,7 @@ def keys(
     """
     chosen, at = Selection.parse(selection), Revision(revision)
     if containing and (count or deleted):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"--containing cannot be used with {'--count' if count else '--deleted'}",
             next_step="remove one of the two options",
         )

@@ -85,7 +85,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     """
     if call.location and call.access.named is None and is_folder(call.location):
         if expired or archive:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"`{call.location}` is a folder of snapshots, but --expired and --archive need a repository",
                 next_step="leave out these options",
             )
@@ -258,7 +258,7 @@ def _legend(backups: Sequence[Backup]) -> str:
 def _show_archive(call: RepositoryCall, copies: AllCopies, cluster: str, state: State) -> None:
     def read_spans(place: Place) -> Sequence[ArchivedSpan]:
         if not isinstance(place, RepositoryPlace):
-            raise errors.USAGE.error(f"`{place.name}` has plain files, but --archive needs a repository")
+            raise errors.Usage(f"`{place.name}` has plain files, but --archive needs a repository")
         warn_of_breaks(place.repository, copies.access_to(place.name), cluster, call.reporting)
         return spans_of(place.repository, _points(place, cluster, state), call.reporting, needs_key=True)
 
@@ -269,7 +269,7 @@ def _show_archive(call: RepositoryCall, copies: AllCopies, cluster: str, state: 
 def spans_of(
     repository: Repository, points: Sequence[Manifest], reporting: Reporting, *, needs_key: bool = False
 ) -> Sequence[ArchivedSpan]:
-    """The times that the archive covers. Warns of damage. With `needs_key`, raises `KEY_UNAVAILABLE` if nothing is readable."""
+    """The times that the archive covers. Warns of damage. With `needs_key`, raises `KeyUnavailable` if nothing is readable."""
     timeline = Timeline(repository, points)
     found = archived_spans(timeline)
     for problem in timeline.damage:

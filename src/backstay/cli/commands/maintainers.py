@@ -49,7 +49,7 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
             call.show([_writer_plain(writer) for writer in trusted], lambda: _writers_table(trusted))
             return
         if root_key is None:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "to choose which hosts may delete old backups, you need the root key",
                 where="--root-key",
                 next_step="add --root-key FILE; FILE is the recovery kit that was made together with the repository",
@@ -73,13 +73,13 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
 
 
 def _keys(repository: Repository, trusted: Sequence[TrustedWriter], wanted: Sequence[str]) -> set[str]:
-    """The keys of the named writers. Raises `USAGE`."""
+    """The keys of the named writers. Raises `Usage`."""
     found = set()
     for name in wanted:
         own = [writer.key for writer in trusted if name in (writer.label, writer.key)]
         if len(own) != 1:
             known = ", ".join(writer.label for writer in trusted)
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"`{name}` must match exactly one trusted host of the repository, but matches {len(own)}",
                 next_step=f"give the name or key of one of these hosts: {known}",
             )

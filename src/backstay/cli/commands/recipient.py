@@ -160,7 +160,7 @@ def _add(
     label = recipient.label
     is_repeated = recipient in opened.trust.recipients and not call.location  # for a copy that was away
     if not is_repeated and any(one.public == recipient.public or one.label == label for one in opened.trust.recipients):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the repository already has a recipient with the name `{label}` or with this key",
             where=opened.store.location,
             next_step=advice(
@@ -169,7 +169,7 @@ def _add(
         )
     is_returning = _was_removed(opened, recipient)
     if is_returning and only_new:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--only-new cannot be used for a key that was removed from this repository earlier",
             where=opened.store.location,
             why="older backups would be reported as corrupt, because they list key files for it that no longer exist",
@@ -259,7 +259,7 @@ def _named(repository: Repository, label: str) -> list[TrustedRecipient]:
 
 
 def _not_one_recipient(count: int, label: str, where: str) -> errors.BackstayError:
-    return errors.USAGE.error(
+    return errors.Usage(
         f"the repository has {f'{count} recipients' if count else 'no recipient'} with the name or id `{label}`",
         where=where,
         next_step=advice("give the id of one recipient from `backstay recipient list REPO`"),

@@ -142,7 +142,7 @@ def owners(
 ) -> list[tuple[TrustedRecipient, list[SlotIdentity]]]:
     """Each recipient that owns some of `identities`, with these identities.
 
-    Raises `KEY_UNAVAILABLE` if the repository is encrypted and no recipient owns any of `identities`.
+    Raises `KeyUnavailable` if the repository is encrypted and no recipient owns any of `identities`.
     """
     found = [
         (recipient, [identity for identity in identities if identity.public == recipient.public])
@@ -150,7 +150,7 @@ def owners(
     ]
     found = [result for result in found if result[1]]
     if not found and repository.is_sealed:
-        raise errors.KEY_UNAVAILABLE.error(
+        raise errors.KeyUnavailable(
             "none of the given identities (private keys) belongs to a recipient of this repository",
             where=repository.store.location,
         )

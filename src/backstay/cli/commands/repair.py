@@ -86,14 +86,14 @@ def command(
     """
     if upgrade_format:
         if copies or source or cluster or versions_checked:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "--upgrade-format cannot be combined with --copy, --from, --cluster or --versions-checked",
                 next_step="repair the repository first, and then switch its format",
             )
         switch_format(call, root_key)
         return ExitStatus.OK
     if root_key is not None:
-        raise errors.USAGE.error("--root-key is only for --upgrade-format", next_step="for a repair, leave it out")
+        raise errors.Usage("--root-key is only for --upgrade-format", next_step="for a repair, leave it out")
     if cluster:
         require_cluster(cluster)
     request = BackupRequest(
@@ -126,7 +126,7 @@ def _location_of(text: str, call: RepositoryCall) -> str:
 
 def _warn_before_write_off(call: RepositoryCall, planned: PlannedRepair, *, versions_checked: bool) -> None:
     if planned.hides_versions and not versions_checked:
-        raise errors.OBJECT_MISSING.error(
+        raise errors.ObjectMissing(
             "files are lost, but the storage may still have them as older versions, so nothing was changed",
             where=planned.repository.store.location,
             why=f"backstay cannot list the versions in this storage. It would do this:\n\n{_plan_text(planned)}",

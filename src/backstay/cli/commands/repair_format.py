@@ -22,7 +22,7 @@ def switch_format(call: RepositoryCall, root_key: Path | None) -> None:
         is_change = plan.is_needed and not call.dry_run
         if is_change:
             if root is None:
-                raise errors.USAGE.error(
+                raise errors.Usage(
                     "to switch the format, you need the root key",
                     next_step="add --root-key FILE, with the recovery kit of this repository; --dry-run shows the plan "
                     "without it",

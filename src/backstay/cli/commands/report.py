@@ -84,7 +84,7 @@ def command(call: RepositoryCall, *, since: str, until: str, cluster: str, html:
 
 
 def _time_before(text: str, option: str, end: datetime, limit: str = "in the past") -> datetime:
-    """The time that `option` names; a period counts back from `end`, and a date must be before it. Raises `USAGE`."""
+    """The time that `option` names; a period counts back from `end`, and a date must be before it. Raises `Usage`."""
     next_step = "write a period such as 90d, 6mo or 1y, or a date such as 2026-01-01"
     try:
         return end - Period.parse(text).length
@@ -92,11 +92,9 @@ def _time_before(text: str, option: str, end: datetime, limit: str = "in the pas
         try:
             time = given_time(text, option)
         except errors.Usage as problem:
-            raise errors.USAGE.error(
-                f"`{text}` is not a period or a date", where=option, next_step=next_step
-            ) from problem
+            raise errors.Usage(f"`{text}` is not a period or a date", where=option, next_step=next_step) from problem
     if time >= end:
-        raise errors.USAGE.error(f"`{text}` is not {limit}", where=option, next_step=next_step)
+        raise errors.Usage(f"`{text}` is not {limit}", where=option, next_step=next_step)
     return given_time(text, option, is_end=option == "--until")
 
 

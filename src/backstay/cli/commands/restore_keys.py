@@ -92,7 +92,7 @@ def command(
     For Kubernetes objects, use `backstay kube restore`; for a whole etcd, `backstay recover`.
     """
     if not keys and not prefix:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "no keys to restore were specified",
             next_step="add the names of keys, or --prefix PREFIX for all keys that begin with PREFIX",
         )
@@ -122,7 +122,7 @@ def command(
     conflicts = [key_text(step.key) for step in steps if step.action is KeyAction.CONFLICT]
     if conflicts:
         more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
-        raise errors.RESTORE_CONFLICT.error(
+        raise errors.RestoreConflict(
             "1 key was not restored, because its value in the running etcd differs from the backup"
             if len(conflicts) == 1
             else f"{len(conflicts)} keys were not restored, because their values in the running etcd differ from "
@@ -133,7 +133,7 @@ def command(
         )
     named = {*wanted.names, *wanted.overwrite}
     if left := [key_text(step.key) for step in steps if step.action is KeyAction.LEAVE and step.key in named]:
-        raise errors.RESTORE_REFUSED.error(
+        raise errors.RestoreRefused(
             f"{counted(len(left), 'key was', 'keys were')} not restored, because the etcd lease of each has expired or was "
             "revoked",
             why="not restored: " + ", ".join(left[:_MOST_NAMED]),

@@ -82,7 +82,7 @@ def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_ke
 
 
 def _not_one_host(count: int, wanted: str, known: Iterable[str]) -> errors.BackstayError:
-    return errors.USAGE.error(
+    return errors.Usage(
         f"the repository has {f'{count} hosts' if count else 'no host'} with the name or key `{wanted}`",
         next_step=f"give the name or key of one of these hosts: {', '.join(sorted(known))}",
     )
@@ -108,7 +108,7 @@ def _id_in(place: RepositoryPlace, backup: Manifest, writer: str) -> str:
         if (own.cluster, own.time) == (backup.cluster, backup.time):
             return own.id
     command = suggest(OWN, "backstay revoke {} {} --from BACKUP --root-key KIT", place.name, writer)
-    raise errors.POINT_NOT_FOUND.error(
+    raise errors.PointNotFound(
         f"it has no copy of {backup.id}", next_step=f"name its first suspect backup with `{command}`"
     )
 
@@ -118,7 +118,7 @@ def _first_revoked(since: Iterable[str]) -> dict[str, int]:
     for text in since:
         found = _POINT.fullmatch(text)
         if found is None or found[1] in positions:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"`{text}` is not the full id of a backup"
                 if found is None
                 else f"--from was given twice for ids that begin with {found[1]}",

@@ -59,7 +59,7 @@ def show_hosts(call: Call, host_names: str, cluster: str) -> int:
         answers: Mapping[str, HostStatus | BackstayError] = {**hosts.unreachable, **answered}
     rows = [_row_of(name, answers[name]) for name in hosts.names]
     if not any(row.has_setup for row in rows):
-        raise errors.CONFIGURATION_NOT_FOUND.error(
+        raise errors.ConfigurationNotFound(
             f"none of these hosts has {SYSTEM_CONFIGURATION}", where=", ".join(hosts.names)
         )
     data = [{"host": row.host, "problem": row.problem or None, "clusters": json.loads(row.clusters)} for row in rows]

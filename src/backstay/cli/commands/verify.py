@@ -232,7 +232,7 @@ def _verify_files(call: RepositoryCall, level: str, at: str, cluster: str, subse
     if not is_folder(path):
         kind = "a file" if file_status.is_file(path) else "a data directory"
     if level == DRILLED or at != "latest" or cluster or subset:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{call.location}` is {kind}, but --at, --cluster, --subset and the level `drilled` need a repository",
             next_step="leave out these options to verify every file; "
             f"`{suggest(OWN, 'backstay drill {}', call.location)}` starts a real etcd on the newest good one",

@@ -37,12 +37,12 @@ hosts_option = click.option(
 
 
 def refuse_other_options(allowed: Collection[str], way: str = "--hosts") -> None:
-    """Raise `USAGE` if the user has typed an option that has no effect together with the option `way`."""
+    """Raise `Usage` if the user has typed an option that has no effect together with the option `way`."""
     context = click.get_current_context()
     for parameter in context.command.params:
         is_typed = context.get_parameter_source(parameter.name or "") is ParameterSource.COMMANDLINE
         if is_typed and isinstance(parameter, click.Option) and {way, *allowed, *_ALWAYS}.isdisjoint(parameter.opts):
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"{parameter.opts[-1]} cannot be used with {way}",
                 next_step=f"leave that option out, or run the command on one host, without {way}",
             )

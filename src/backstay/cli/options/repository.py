@@ -243,7 +243,7 @@ def given_access(
     if repository or not _works_on_copies():
         _require_use_of_passphrase(named.entry.location if (named := access.named) is not None else repository or "")
     if not sys.stdin.isatty():
-        raise errors.USAGE.error("no terminal is available to ask for the passphrase", where="--passphrase",
+        raise errors.Usage("no terminal is available to ask for the passphrase", where="--passphrase",
                                  next_step="put the passphrase in the variable BACKSTAY_PASSPHRASE")  # fmt: skip
     return replace(access, passphrase=click.prompt("Passphrase", hide_input=True, err=True))
 
@@ -260,9 +260,9 @@ def _require_use_of_passphrase(location: str) -> None:
         return
     is_there = file_status.is_file(Path(parsed.path) / DESCRIPTION)
     if is_new and is_there:
-        raise errors.REPOSITORY_EXISTS.error(f"`{location}` already has a repository", where=location)
+        raise errors.RepositoryExists(f"`{location}` already has a repository", where=location)
     if not is_new and not file_status.is_dir(Path(parsed.path)):
-        raise errors.STORAGE_ABSENT.error(f"the directory `{location}` does not exist", where=location)
+        raise errors.StorageAbsent(f"the directory `{location}` does not exist", where=location)
 
 
 def _location(*, access: Access, repository: str | None = None) -> str | None:

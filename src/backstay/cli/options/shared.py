@@ -118,7 +118,7 @@ def given_reporting() -> Reporting:
     environment = invocation.current().environment
     log_format = flags.get("log_format", (environment.get("BACKSTAY_LOG_FORMAT") or LogFormat.TEXT.value,))[-1]
     if log_format not in {choice.value for choice in LogFormat}:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"unknown log format {log_format!r}",
             where="BACKSTAY_LOG_FORMAT",
             next_step="set this variable to text or json",
@@ -169,7 +169,7 @@ def config_option(function: CommandBody) -> CommandBody:
 
 
 def chosen_file(config: str) -> Path:
-    """The configuration file: `config`, or the first file that exists in the usual places. Raises `CONFIGURATION_NOT_FOUND`."""
+    """The configuration file: `config`, or the first file that exists in the usual places. Raises `ConfigurationNotFound`."""
     # The path stays relative, so that messages show a short name such as `backstay.toml`.
     return find(config, invocation.current().environment, Path())
 
@@ -177,7 +177,7 @@ def chosen_file(config: str) -> Path:
 def chosen_files(config: str) -> list[Path]:
     """The configuration files in the directory `config`. If `config` is not a directory, only the file that `chosen_file` returns.
 
-    Raises `CONFIGURATION_NOT_FOUND`.
+    Raises `ConfigurationNotFound`.
     """
     directory = Path(config)
     if config and file_status.is_file(directory):
@@ -186,14 +186,14 @@ def chosen_files(config: str) -> list[Path]:
         return [chosen_file(config)]
     found = sorted(path for path in file_status.glob(directory, "*.toml") if file_status.is_file(path))
     if not found:
-        raise errors.CONFIGURATION_NOT_FOUND.error("the directory has no configuration file (`*.toml`)", where=config)
+        raise errors.ConfigurationNotFound("the directory has no configuration file (`*.toml`)", where=config)
     return found
 
 
 def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
     """The time in `text`. If `text` is a day, an hour or a minute, the result is its beginning.
 
-    With `is_end`, the result for a day is the end of that day. Raises `USAGE`.
+    With `is_end`, the result for a day is the end of that day. Raises `Usage`.
     """
     try:
         span = read_time(text)
@@ -204,7 +204,7 @@ def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
             time += span.length
         return time.replace(tzinfo=UTC) if time.tzinfo is None else time.astimezone(UTC)
     except (ValueError, OverflowError) as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` is not a time",
             where=option,
             why=str(problem),
@@ -213,7 +213,7 @@ def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
 
 
 def ask_password(connection: ConnectionSettings) -> ConnectionSettings:
-    """Ask for the missing password of --user on the terminal. Raises `USAGE` without a terminal."""
+    """Ask for the missing password of --user on the terminal. Raises `Usage` without a terminal."""
     if not connection.needs_password or not sys.stdin.isatty():
         return password_required(connection)
     return replace(connection, password=click.prompt("Password", hide_input=True, err=True))

@@ -39,7 +39,7 @@ def statefulset_options(command: Callable[..., Any]) -> Callable[..., Any]:
     ) -> Any:
         if statefulset is None:
             if kubeconfig or context or image:
-                raise errors.USAGE.error("--kubeconfig, --context and --image can only be used with --statefulset")
+                raise errors.Usage("--kubeconfig, --context and --image can only be used with --statefulset")
             return command(*arguments, statefulset=None, **others)
         target = Target(reference=statefulset, kubeconfig=kubeconfig, context=context, image=image)
         return command(*arguments, statefulset=target, **others)

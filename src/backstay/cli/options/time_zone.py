@@ -25,7 +25,7 @@ _PASSWORD_IN_URL = re.compile(r"(?<=://)[^/@:]*:[^/@]*@")
 
 
 def require_zones(ctx: click.Context, words: Sequence[Word], written: Sequence[str]) -> None:
-    """Raise `USAGE` if a time among the typed `words` is ambiguous. `written` are the parameters that name a path to write."""
+    """Raise `Usage` if a time among the typed `words` is ambiguous. `written` are the parameters that name a path to write."""
     for value, time in _possible_times(ctx, written):
         require_zone(time, SystemClock().now(), partial(_retyped, ctx, words, value, time))
 

@@ -182,7 +182,7 @@ def _etcd_lines(cluster: ClusterStatus) -> Iterator[str]:
 def _undelivered_lines(cluster: ClusterStatus) -> Iterator[str]:
     if cluster.undelivered:
         yield from (
-            f"ALERTS FAIL: {one.sentence(cluster.now)} [{errors.ALERT_UNSENT.code}]" for one in cluster.undelivered
+            f"ALERTS FAIL: {one.sentence(cluster.now)} [{errors.AlertUnsent.kind.code}]" for one in cluster.undelivered
         )
         test = suggest(OWN, "sudo backstay config check --test-alert")
         yield f"NEXT: repair the receiver, or correct `alert` in backstay.toml; then run `{test}`"

@@ -81,12 +81,12 @@ class PkiPlan:
 
 
 def checked_hosts(hosts: tuple[str, ...]) -> tuple[str, ...]:
-    """`hosts` as certificates spell them, without duplicates, and then `LOOPBACK_HOSTS`. Raises `USAGE` for an invalid host."""
+    """`hosts` as certificates spell them, without duplicates, and then `LOOPBACK_HOSTS`. Raises `Usage` for an invalid host."""
     return tuple(dict.fromkeys([_checked_host(host) for host in hosts] + list(LOOPBACK_HOSTS)))
 
 
 def make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
-    """The plan for `wish`. Raises `USAGE`, `PKI_UNFIT` and the errors of reading files."""
+    """The plan for `wish`. Raises `Usage`, `PkiUnfit` and the errors of reading files."""
     with known(certificates=str(wish.directory)):
         return _make_plan(wish, now)
 
@@ -94,7 +94,7 @@ def make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
 def _make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
     for what, days in (("--days", wish.days), ("--ca-days", wish.authority_days)):
         if not 0 < days <= MOST_DAYS:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"a certificate cannot be valid for {days} days",
                 where=what,
                 why=f"the number must be from 1 to {MOST_DAYS}",
@@ -141,7 +141,7 @@ def _make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
         )
     plan = PkiPlan(wish.directory, wish.algorithm, tuple(planned), tuple(notices))
     if authority is not None and authority_key is None and plan.changes_something:
-        raise errors.PKI_UNFIT.error(
+        raise errors.PkiUnfit(
             "cannot create certificates, because the key of the certificate authority is missing",
             where=str(AUTHORITY.key_in(wish.directory)),
             next_step=f"copy the key to {AUTHORITY.key_in(wish.directory)}, and run the same command again (after that, you can "
@@ -151,20 +151,20 @@ def _make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
 
 
 def read_pem(path: Path) -> bytes | None:
-    """The bytes of a small file; None if it does not exist. Raises `CREDENTIALS_UNREADABLE`."""
+    """The bytes of a small file; None if it does not exist. Raises `CredentialsUnreadable`."""
     try:
         with path.open("rb") as file:
             return file.read(SIZE_LIMIT_BYTES)
     except FileNotFoundError:
         return None
     except OSError as problem:
-        raise errors.CREDENTIALS_UNREADABLE.error(
+        raise errors.CredentialsUnreadable(
             f"cannot read `{path}`", where=str(path), why=problem.strerror or str(problem)
         ) from problem
 
 
 def read_pair(kind: CertificateKind, directory: Path) -> tuple[x509.Certificate | None, PrivateKey | None]:
-    """The existing certificate and key of `kind`. Raises `PKI_UNFIT` if a file does not contain a valid certificate or key."""
+    """The existing certificate and key of `kind`. Raises `PkiUnfit` if a file does not contain a valid certificate or key."""
     certificate, key = None, None
     path = kind.certificate_in(directory)
     try:
@@ -175,7 +175,7 @@ def read_pair(kind: CertificateKind, directory: Path) -> tuple[x509.Certificate 
             key = generate.read_key(pem)
     except ValueError as problem:
         why = (str(problem).splitlines() or [""])[0][:120]
-        raise errors.PKI_UNFIT.error(
+        raise errors.PkiUnfit(
             f"`{path}` does not contain a valid certificate or key", where=str(path), why=why
         ) from problem
     return certificate, key
@@ -185,14 +185,14 @@ def _present(kind: CertificateKind, directory: Path) -> tuple[x509.Certificate |
     certificate, key = read_pair(kind, directory)
     where = str(kind.certificate_in(directory))
     if certificate is not None and key is None and not kind.is_authority:
-        raise errors.PKI_UNFIT.error(
+        raise errors.PkiUnfit(
             f"the key of the certificate `{where}` is missing",
             where=str(kind.key_in(directory)),
             next_step=f"copy the key to {kind.key_in(directory)}; or move the certificate to another directory, and run the same "
             "command again to create a new certificate and key",
         )
     if certificate is not None and key is not None and not generate.is_key_of(key, certificate):
-        raise errors.PKI_UNFIT.error(
+        raise errors.PkiUnfit(
             f"the key `{kind.key_in(directory)}` does not belong to the certificate `{where}`",
             where=where,
             next_step="replace the key with the right one; or move both files to another directory, and run the same command again "
@@ -208,7 +208,7 @@ def _refuse_unfit_authority(authority: x509.Certificate, directory: Path, now: d
     elif authority.not_valid_after_utc <= now:
         why = f"this certificate expired on {authority.not_valid_after_utc:%Y-%m-%d}"
     if why:
-        raise errors.PKI_UNFIT.error(f"cannot use `{where}` as the certificate authority", where=where, why=why)
+        raise errors.PkiUnfit(f"cannot use `{where}` as the certificate authority", where=where, why=why)
 
 
 def _kept(kind: CertificateKind, found: x509.Certificate, directory: Path, *, has_key: bool) -> PlannedCertificate:
@@ -234,12 +234,12 @@ def _notices(
     directory: Path,
     now: datetime,
 ) -> list[str]:
-    """Messages about the problems of a kept certificate. Raises `PKI_UNFIT` if it comes from another authority."""
+    """Messages about the problems of a kept certificate. Raises `PkiUnfit` if it comes from another authority."""
     if kind.is_authority:
         return []
     path = kind.certificate_in(directory)
     if authority is None or not generate.is_issued_by(found, authority):
-        raise errors.PKI_UNFIT.error(
+        raise errors.PkiUnfit(
             f"`{path}` was not issued by the certificate authority in this directory",
             where=str(path),
             next_step="move this certificate and its key to another directory; or replace etcd/ca.crt and etcd/ca.key in this "
@@ -271,7 +271,7 @@ def _checked_host(host: str) -> str:
     except ValueError:
         name = bare.lower().removesuffix(".")
     if not _DNS_NAME.fullmatch(name) or len(name) > _LONGEST_NAME:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{host!r} is neither a host name nor an address",
             where="--hosts",
             next_step="write names and addresses without scheme and port: etcd.example.com,10.0.0.5",

@@ -16,7 +16,7 @@ CERTIFICATE_MODE = 0o644
 
 
 def write_certificates(plan: PkiPlan, disk: Disk, entropy: Entropy) -> None:
-    """Create the files of `plan`. Raises the errors of writing, and `TARGET_EXISTS` if another process has created a file first."""
+    """Create the files of `plan`. Raises the errors of writing, and `TargetExists` if another process has created a file first."""
     issuer: Issuer | None = None
     by_name = {planned_certificate.name: planned_certificate for planned_certificate in plan.certificates}
     for kind in KINDS:

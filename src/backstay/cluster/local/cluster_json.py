@@ -134,24 +134,24 @@ def encode_cluster(cluster: LocalCluster) -> bytes:
 
 
 def load_cluster(directory: Path) -> LocalCluster:
-    """The cluster in `directory`. Raises `CLUSTER_ABSENT`, and `FORMAT_INVALID` if `cluster.json` does not describe a cluster."""
+    """The cluster in `directory`. Raises `ClusterAbsent`, and `FormatInvalid` if `cluster.json` does not describe a cluster."""
     directory = directory.absolute()
     path = directory / FILE_NAME
     try:
         with path.open("rb") as file:
             content = file.read(SIZE_LIMIT_BYTES)
     except FileNotFoundError, NotADirectoryError:
-        raise errors.CLUSTER_ABSENT.error(
+        raise errors.ClusterAbsent(
             f"`{directory}` contains no cluster that `backstay cluster up` has created", where=str(path)
         ) from None
     except OSError as problem:
-        raise errors.SOURCE_UNREADABLE.error(
+        raise errors.SourceUnreadable(
             f"cannot read `{path}`", where=str(path), why=problem.strerror or str(problem)
         ) from problem
     try:
         return _decode(directory, json.loads(content))
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError, errors.BackstayError) as problem:
-        raise errors.FORMAT_INVALID.error(
+        raise errors.FormatInvalid(
             f"`{path}` is not a valid description of a cluster",
             where=str(path),
             why=str(problem),

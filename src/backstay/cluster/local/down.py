@@ -77,7 +77,7 @@ def plan_down(cluster: LocalCluster, *, purge: bool) -> DownPlan:
 
 
 def take_down(plan: DownPlan, clock: Clock, progress: Progress) -> DownReport:
-    """Carry out `plan`. Raises `CLUSTER_BUSY`, `HOST_REFUSED`, and `CLUSTER_NOT_READY` if a process does not end."""
+    """Carry out `plan`. Raises `ClusterBusy`, `HostRefused`, and `ClusterNotReady` if a process does not end."""
     cluster = plan.cluster
     with exclusive(cluster):
         # End one member after the other, so that a leader can hand over to a running member. If all members ended at once, the
@@ -110,9 +110,9 @@ def _stop(name: str, identity: ProcessIdentity, clock: Clock, progress: Progress
 
 
 def await_end(identity: ProcessIdentity, name: str, clock: Clock) -> None:
-    """Wait until a killed process has ended. Raises `CLUSTER_NOT_READY`."""
+    """Wait until a killed process has ended. Raises `ClusterNotReady`."""
     if not wait_until(lambda: has_ended(identity), clock, timeout=KILL_SECONDS, interval=POLL_SECONDS):
-        raise errors.CLUSTER_NOT_READY.error(
+        raise errors.ClusterNotReady(
             f"the member {name} (process {identity.pid}) still runs {KILL_SECONDS:.0f} s after SIGKILL",
             next_step="the process probably waits for a disk that does not answer: look for disk errors with `dmesg`, then run the "
             "same command again",

@@ -52,11 +52,11 @@ class BreakReport:
 
 
 def plan_kill(cluster: LocalCluster, name: str) -> BreakPlan:
-    """Plan to end the process of the member `name`. Raises `USAGE` if the member does not exist or does not run."""
+    """Plan to end the process of the member `name`. Raises `Usage` if the member does not exist or does not run."""
     member = _member(cluster, name)
     process = find_member(cluster, member)
     if process is None:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the member {member.name} is not running",
             where=str(cluster.directory),
             next_step=f"`{suggest(OWN, 'backstay cluster status --directory {}', cluster.directory)}` shows the running members",
@@ -65,17 +65,17 @@ def plan_kill(cluster: LocalCluster, name: str) -> BreakPlan:
 
 
 def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
-    """Plan to end the member `name` and move its data away. Raises `USAGE`, also if the data existed before the cluster."""
+    """Plan to end the member `name` and move its data away. Raises `Usage`, also if the data existed before the cluster."""
     member = _member(cluster, name)
     if cluster.origin is Origin.DIRECTORY and member.number == 1:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"backstay does not empty `{member.data_directory}`, because this directory existed before the cluster was created",
             where=member.name,
             next_step="choose another member, or create a cluster from a snapshot: "
             "`backstay cluster up --from FILE --directory NEW`",
         )
     if not member.has_data:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the member {member.name} has no data that could be removed",
             where=str(member.data_directory),
             next_step="let the member join the cluster again: "
@@ -88,7 +88,7 @@ def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
 
 
 def break_member(plan: BreakPlan, clock: Clock, disk: Disk) -> BreakReport:
-    """Carry out `plan`. Raises `CLUSTER_BUSY`, `HOST_REFUSED`, and `CLUSTER_NOT_READY` if a process does not end."""
+    """Carry out `plan`. Raises `ClusterBusy`, `HostRefused`, and `ClusterNotReady` if a process does not end."""
     cluster, member = plan.cluster, plan.member
     with exclusive(cluster):
         if plan.process is not None:
@@ -124,6 +124,6 @@ def _member(cluster: LocalCluster, name: str) -> LocalMember:
         if name in (member.name, str(member.number)):
             return member
     names = ", ".join(member.name for member in cluster.members)
-    raise errors.USAGE.error(
+    raise errors.Usage(
         f"this cluster has no member {name!r}", where=str(cluster.directory), next_step=f"choose one of {names}"
     )

@@ -15,7 +15,7 @@ from backstay.runtime import file_status
 
 
 def grow(starter: Starter) -> None:
-    """Complete the cluster of `starter`. Raises the errors of `Starter`; `CLUSTER_NOT_READY` if etcd keeps refusing a change."""
+    """Complete the cluster of `starter`. Raises the errors of `Starter`; `ClusterNotReady` if etcd keeps refusing a change."""
     first, *others = starter.cluster.members
     # After an interruption, the other members that already have data may be needed for the quorum.
     grown = [

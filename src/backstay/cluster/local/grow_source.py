@@ -45,8 +45,8 @@ class GrownDirectory:
 def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
     """Read `directory`.
 
-    Raises the errors of `open_directory`, `DIRECTORY_SEVERAL_MEMBERS`, `SNAPSHOT_INVALID`, `ETCD_PROGRAM_OLD` and
-    `ETCD_PROGRAM_NEW`.
+    Raises the errors of `open_directory`, `DirectorySeveralMembers`, `SnapshotInvalid`, `EtcdProgramOld` and
+    `EtcdProgramNew`.
     """
     try:
         with open_directory(directory) as store:
@@ -57,7 +57,7 @@ def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
             _refuse_newer(directory, store.cluster_version or store.version, program)
             if len(members) != 1:
                 names = ", ".join(member.name or f"{member.id:x}" for member in members) or "not listed"
-                raise errors.DIRECTORY_SEVERAL_MEMBERS.error(
+                raise errors.DirectorySeveralMembers(
                     f"cannot start a local cluster from `{directory}`: it belongs to a cluster of {len(members)} members",
                     where=str(directory),
                     why=f"its members are {names}; the data of one member alone may be incomplete",
@@ -94,10 +94,10 @@ def close_gaps(directory: Path) -> None:
 
 
 def _has_version_gaps(directory: Path, database: Database) -> bool:
-    """Whether the database has version gaps. Raises `SNAPSHOT_INVALID` if closing them would delete readable history."""
+    """Whether the database has version gaps. Raises `SnapshotInvalid` if closing them would delete readable history."""
     gap = last_version_gap(database)
     if is_miscounted(database, gap):
-        raise errors.SNAPSHOT_INVALID.error(
+        raise errors.SnapshotInvalid(
             f"cannot start a local cluster from `{directory}`, because its members could diverge",
             where=str(directory),
             why=f"etcd has stored a wrong version at revision {gap}, and would miscount again (version-gap)",
@@ -109,7 +109,7 @@ def _has_version_gaps(directory: Path, database: Database) -> bool:
 
 def _refuse_newer(directory: Path, version: str, program: EtcdProgram) -> None:
     if version and version_numbers(version)[:2] > version_numbers(program.version)[:2]:
-        raise errors.ETCD_PROGRAM_OLD.error(
+        raise errors.EtcdProgramOld(
             f"`{directory}` was written by etcd {version}, but {program.path} is etcd {program.version}",
             where=str(directory),
             next_step=f"specify an etcd program of release {version.rpartition('.')[0]} or newer with --etcd FILE",
@@ -127,7 +127,7 @@ def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
     snapshots = read_segments(log_directory, from_index=0).usable_snapshots
     log = read_segments(log_directory, from_index=snapshots[-1].index if snapshots else 0)
     if any(isinstance(body, V2Request) for body in bodies(log.entries)):
-        raise errors.ETCD_PROGRAM_NEW.error(
+        raise errors.EtcdProgramNew(
             f"etcd {program.version} cannot start with `{directory}`",
             where=str(log_directory),
             why="the write-ahead log contains entries of etcd 3.5 or older, which this release does not support",
@@ -138,7 +138,7 @@ def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
 
 
 def _damaged(directory: Path, why: str) -> errors.BackstayError:
-    return errors.SNAPSHOT_INVALID.error(
+    return errors.SnapshotInvalid(
         f"cannot start a local cluster from `{directory}`, because this data directory is damaged",
         where=str(directory),
         why=why,

@@ -68,7 +68,7 @@ class Starter:
                         return
                     said = problem
                 self.refuse_ended(member)
-        raise errors.CLUSTER_NOT_READY.error(
+        raise errors.ClusterNotReady(
             f"the member {member.name} does not answer read requests",
             where=str(self.cluster.log(member)),
             why=said.why or said.what,
@@ -79,18 +79,18 @@ class Starter:
         for _ in poll(self.clock, timeout=READY_SECONDS, interval=POLL_SECONDS):
             if not is_version_undecided(member.peer_url, self.cluster.credentials()):
                 return
-        raise errors.CLUSTER_NOT_READY.error(
+        raise errors.ClusterNotReady(
             f"no member can join {member.name}",
             where=str(self.cluster.log(member)),
             why="etcd has not decided the version of the cluster",
         )
 
     def refuse_ended(self, member: LocalMember) -> None:
-        """If `member` no longer runs, raise `ETCD_DOES_NOT_START` with the end of the member's log."""
+        """If `member` no longer runs, raise `EtcdDoesNotStart` with the end of the member's log."""
         identity = find_member(self.cluster, member)
         if identity is None or has_ended(identity):
             log = self.cluster.log(member)
-            raise errors.ETCD_DOES_NOT_START.error(
+            raise errors.EtcdDoesNotStart(
                 f"the member {member.name} (etcd {self.cluster.program.version}) has ended unexpectedly",
                 where=str(log),
                 why=log_tail(log),

@@ -69,25 +69,25 @@ class UpPlan:
 
 
 def plan_up(wish: UpOptions, chance: random.Random, progress: Progress) -> UpPlan:
-    """The plan for `wish`. Raises `CLUSTER_DIFFERS`, `ETCD_PROGRAM_MISSING`, `USAGE`, and the errors of reading the source."""
+    """The plan for `wish`. Raises `ClusterDiffers`, `EtcdProgramMissing`, `Usage`, and the errors of reading the source."""
     directory = wish.directory.absolute()
     if file_status.exists(directory / FILE_NAME):
         return _going_on(load_cluster(directory), wish)
     refuse_occupied(directory)
     if wish.program is None:
-        raise errors.ETCD_PROGRAM_MISSING.error(
+        raise errors.EtcdProgramMissing(
             "the members of a cluster need the program `etcd`, which was not found on this machine"
         )
     count = DEFAULT_MEMBERS if wish.member_count is None else wish.member_count
     if not 1 <= count <= MOST_MEMBERS:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"a cluster cannot have {count} members",
             where="--members",
             why=f"the number must be from 1 to {MOST_MEMBERS}",
         )
     name = wish.name or DEFAULT_NAME
     if not SAFE_NAME.fullmatch(name):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{name!r} is not a valid name for a cluster", where="--name", next_step="use letters and digits"
         )
     source = wish.source.absolute() if wish.source is not None else None
@@ -138,7 +138,7 @@ def _cluster(
 
 def _founding(cluster: LocalCluster, options: UpOptions) -> UpPlan:
     if options.user:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "a new cluster has no users yet, so nobody can log in", where="--user", next_step="leave out --user"
         )
     steps = [*_first_steps(cluster), f"start {_names(cluster.members)} and wait until each one answers"]
@@ -162,7 +162,7 @@ def _restoring(cluster: LocalCluster, unpacking: Unpacking | None, progress: Pro
 
 def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpOptions) -> UpPlan:
     if grown.has_users and not options.user:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the data in `{cluster.source}` has authentication enabled, so only a user with the role root can add members",
             next_step="add --user root:PASSWORD",
         )
@@ -198,13 +198,13 @@ def _going_on(cluster: LocalCluster, options: UpOptions) -> UpPlan:
     for flag, wanted, there in differences:
         if wanted is not None and wanted != there:
             with known(local_cluster=str(cluster.directory)):
-                raise errors.CLUSTER_DIFFERS.error(
+                raise errors.ClusterDiffers(
                     f"`{cluster.directory}` already contains a cluster with other settings",
                     where=str(cluster.directory),
                     why=f"{flag} specifies {_as_typed(wanted)}, but the existing cluster has {_as_typed(there)}",
                 )
     if not has_quorum(cluster):
-        raise errors.CLUSTER_NOT_READY.error(
+        raise errors.ClusterNotReady(
             "the cluster cannot start: too many members have lost their data",
             where=str(cluster.directory),
             next_step=next_command(cluster),
@@ -243,7 +243,7 @@ def _free_ports(count: int, chance: random.Random) -> list[int]:
             with contextlib.suppress(OSError):
                 probe.bind(("127.0.0.1", port))
                 found.append(port)
-    raise errors.HOST_REFUSED.error(
+    raise errors.HostRefused(
         "found too few free ports on 127.0.0.1 for the members",
         why=f"{_PORT_ATTEMPTS} ports were tried",
         next_step="end programs that listen on many ports (`ss -ltnp` lists them), then try again",

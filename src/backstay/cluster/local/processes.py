@@ -54,7 +54,7 @@ def start_member(
 ) -> ProcessIdentity:
     """Start `member` in a session of its own, and record its process.
 
-    If `held` is given, the started process is added to this list, and ends when backstay ends. Raises `ETCD_DOES_NOT_START`.
+    If `held` is given, the started process is added to this list, and ends when backstay ends. Raises `EtcdDoesNotStart`.
     """
     command = [str(cluster.program.path), *arguments]
     with translated(cluster.log(member)):
@@ -70,7 +70,7 @@ def start_member(
             start_new_session=True,
         )
     except OSError as problem:
-        raise errors.ETCD_DOES_NOT_START.error(
+        raise errors.EtcdDoesNotStart(
             f"cannot start `{cluster.program.path}`", where=str(cluster.program.path), why=str(problem)
         ) from problem
     finally:
@@ -82,7 +82,7 @@ def start_member(
     identity = identify(process.pid)
     if identity is None:
         reap(process.pid)
-        raise errors.ETCD_DOES_NOT_START.error(
+        raise errors.EtcdDoesNotStart(
             f"the member {member.name} ended immediately after its start",
             where=str(cluster.log(member)),
             why=log_tail(cluster.log(member)),
@@ -106,7 +106,7 @@ def find_member(cluster: LocalCluster, member: LocalMember) -> ProcessIdentity |
 
 
 def send(identity: ProcessIdentity, number: signal.Signals) -> bool:
-    """Signal exactly this process; returns False if it has ended. Raises `HOST_REFUSED` without permission."""
+    """Signal exactly this process; returns False if it has ended. Raises `HostRefused` without permission."""
     try:
         descriptor = open_process(identity.pid)
     except ProcessLookupError:
@@ -118,7 +118,7 @@ def send(identity: ProcessIdentity, number: signal.Signals) -> bool:
     except ProcessLookupError:
         return False
     except PermissionError as problem:
-        raise errors.HOST_REFUSED.error(
+        raise errors.HostRefused(
             f"cannot send a signal to process {identity.pid}", why=problem.strerror or str(problem)
         ) from problem
     finally:

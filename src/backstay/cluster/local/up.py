@@ -62,7 +62,7 @@ class UpReport:
 def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = "") -> UpReport:
     """Carry out `plan`.
 
-    Raises `ETCD_DOES_NOT_START`, `CLUSTER_NOT_READY`, `MEMBERS_DISAGREE`, `CLUSTER_BUSY`, and the errors of restoring and writing.
+    Raises `EtcdDoesNotStart`, `ClusterNotReady`, `MembersDisagree`, `ClusterBusy`, and the errors of restoring and writing.
     """
     cluster, clock = plan.cluster, tools.clock
     began, start = clock.now(), clock.monotonic()
@@ -114,14 +114,14 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
 
 @contextlib.contextmanager
 def exclusive(cluster: LocalCluster) -> Iterator[None]:
-    """Prevent other commands from starting or stopping this cluster during the block. Raises `CLUSTER_BUSY`."""
+    """Prevent other commands from starting or stopping this cluster during the block. Raises `ClusterBusy`."""
     with translated(cluster.directory):
         descriptor = os.open(cluster.directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise errors.CLUSTER_BUSY.error(
+            raise errors.ClusterBusy(
                 f"another backstay command is using the cluster in `{cluster.directory}`", where=str(cluster.directory)
             ) from None
         yield
@@ -158,7 +158,7 @@ def _restored(cluster: LocalCluster, tools: UpTools) -> HashPromise | None:
 
 
 def _agreed(starter: Starter, promise: HashPromise | None) -> HashPromise | None:
-    """The HashKV of all members; None if the store answers only requests with a user. Raises `MEMBERS_DISAGREE`."""
+    """The HashKV of all members; None if the store answers only requests with a user. Raises `MembersDisagree`."""
     cluster = starter.cluster
     with contextlib.ExitStack() as opened:
         clients = {member.name: opened.enter_context(starter.client(member)) for member in cluster.members}

@@ -25,12 +25,12 @@ class Entry(NamedTuple):
 
 
 def wanted_change(visit: Visit) -> Change | None:
-    """The kind of change that the address asks to list; None for the summary. Raises `USAGE`."""
+    """The kind of change that the address asks to list; None for the summary. Raises `Usage`."""
     try:
         return Change(visit.given("list")) if visit.given("list") else None
     except ValueError:
         known = ", ".join(change.value for change in Change)
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{visit.given('list')}` is not a kind of change",
             where="list",
             next_step=f"write one of {known} after `list=`",

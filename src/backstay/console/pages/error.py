@@ -12,35 +12,36 @@ from backstay.console.site import Site
 from backstay.console.source_cache import StateCache
 from backstay.console.time_scale import ruler_of
 
-_NOT_FOUND = {
-    kind.code
-    for kind in (
-        errors.KEY_NOT_FOUND, errors.OBJECT_NOT_FOUND, errors.POINT_NOT_FOUND, errors.RESOURCE_UNKNOWN,
-        errors.REVISION_COMPACTED, errors.REVISION_FUTURE,
-    )
-}  # fmt: skip
+_NOT_FOUND = (
+    errors.KeyNotFound,
+    errors.ObjectNotFound,
+    errors.PointNotFound,
+    errors.ResourceUnknown,
+    errors.RevisionCompacted,
+    errors.RevisionFuture,
+)
 _COMMAND_LINE = re.compile(r"(?<![\w-])--[a-z]|`(sudo )?backstay ")
 _SUGGESTED_STATE = re.compile(r"`--at ([^`' ]+)`")
 _OTHER_STATE = "choose another state on the time scale above, or a backup on the Backups page"
 _IN_BROWSER = {
-    errors.KEY_NOT_FOUND.code: "search for the key on the Keys page, or choose another time",
-    errors.OBJECT_NOT_FOUND.code: "search for the name at the top of this page, or choose another time",
-    errors.RESOURCE_UNKNOWN.code: "choose a kind on the Objects page",
-    errors.REVISION_COMPACTED.code: "choose a later revision on the scale above",
-    errors.REVISION_FUTURE.code: "choose an earlier revision on the scale above",
+    errors.KeyNotFound.kind.code: "search for the key on the Keys page, or choose another time",
+    errors.ObjectNotFound.kind.code: "search for the name at the top of this page, or choose another time",
+    errors.ResourceUnknown.kind.code: "choose a kind on the Objects page",
+    errors.RevisionCompacted.kind.code: "choose a later revision on the scale above",
+    errors.RevisionFuture.kind.code: "choose an earlier revision on the scale above",
 }
 
 
 def is_about_request(problem: errors.BackstayError) -> bool:
     """Check whether the address asks for something that is invalid or does not exist, in a source that can be read."""
-    return problem.kind.code in _NOT_FOUND or problem.kind is errors.USAGE
+    return isinstance(problem, (*_NOT_FOUND, errors.Usage))
 
 
 def page(
     site: Site, cache: StateCache, parts: Sequence[str], query: Mapping[str, str], problem: errors.BackstayError
 ) -> Page:
     """The page for `problem`, an error that the page at this address raised."""
-    status = HTTPStatus.NOT_FOUND if problem.kind.code in _NOT_FOUND else HTTPStatus.BAD_REQUEST
+    status = HTTPStatus.NOT_FOUND if isinstance(problem, _NOT_FOUND) else HTTPStatus.BAD_REQUEST
     dataset = site.datasets.get("".join(parts[:1]))
     if dataset is None:
         return Page("problem.html", {"problem": problem, **_advice(problem, None)}, status)
@@ -58,10 +59,10 @@ def page(
 def _advice(problem: errors.BackstayError, visit: Visit | None) -> dict[str, Any]:
     """Return the next step for a visitor. Errors are written for the command line, whose options do not exist in a browser."""
     step, label, states = problem.next_step, "Next step", []
-    if problem.kind is errors.KEY_UNAVAILABLE:
+    if isinstance(problem, errors.KeyUnavailable):
         step = ""  # the template has its own advice
     elif step and _COMMAND_LINE.search(step):
-        if visit is not None and visit.dataset.backups and problem.kind in (errors.POINT_NOT_FOUND, errors.USAGE):
+        if visit is not None and visit.dataset.backups and isinstance(problem, errors.PointNotFound | errors.Usage):
             typed = [name for name in ("from", "to") if visit.given(name) and visit.given(name) in problem.what]
             name = typed[0] if typed else "at"
             states = [(at, visit.here(**{name: at, "rev": None})) for at in _SUGGESTED_STATE.findall(step)]

@@ -35,7 +35,7 @@ def page(visit: Visit) -> Answer:
     name = visit.given("k")
     key = key_bytes(name)
     if not key:
-        raise errors.KEY_NOT_FOUND.error(
+        raise errors.KeyNotFound(
             "the address of this page has no key after `k=`",
             next_step="go back to the previous page, and choose a key in its list",
         )
@@ -54,7 +54,7 @@ def page(visit: Visit) -> Answer:
         holding = functools.partial(visit.moment_holding, numbers, state.objects.source.compact_revision)
         shown = [record for record in records if record.revision.main <= here]
         if not shown:
-            raise errors.KEY_NOT_FOUND.error(f"the key {name} does not exist", where=f"revision {here}")
+            raise errors.KeyNotFound(f"the key {name} does not exist", where=f"revision {here}")
         puts = [record for record in shown if not record.revision.tombstone]
         present = _value(visit, state, puts[-1:])
         before = _value(visit, state, puts[-2:-1])

@@ -52,7 +52,7 @@ class Line(NamedTuple):
 def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/object/KIND/[NAMESPACE/]NAME`."""
     if not 3 <= len(visit.parts) <= 4:
-        raise errors.OBJECT_NOT_FOUND.error(
+        raise errors.ObjectNotFound(
             "the address of this page does not name a Kubernetes object",
             next_step="click `backstay` at the top, and search for the name of the object",
         )
@@ -85,7 +85,7 @@ def page(visit: Visit) -> Answer:
         obj = last.object  # it was created after the newest backup
         at = holding(last.revision)
     if obj is None:
-        raise errors.OBJECT_NOT_FOUND.error(
+        raise errors.ObjectNotFound(
             f"{resource.group_resource} {name} does not exist at revision {here}",
             where=f"namespace {namespace}" if namespace else "",
             next_step="go back to the previous page, and choose another moment, or search for the name",
@@ -171,7 +171,7 @@ def _difference(
     first = visit.revision("from")
     older = next((one.object for one in reversed(past) if one.object is not None and one.revision <= first), None)
     if older is None:
-        raise errors.OBJECT_NOT_FOUND.error(
+        raise errors.ObjectNotFound(
             f"this object has no stored version from revision {first} or earlier",
             next_step="go back to the previous page, and compare with a later revision",
         )

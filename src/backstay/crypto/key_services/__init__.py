@@ -36,7 +36,7 @@ class KeyService(Protocol):
         ...
 
     def wrap(self, secret: bytes, context: SlotContext) -> bytes:
-        """A slot that holds `secret`. Raises `KEY_SERVICE_FAILED`, `KEY_SERVICE_DENIED`."""
+        """A slot that holds `secret`. Raises `KeyServiceFailed`, `KeyServiceDenied`."""
         ...
 
     def unwrap(self, slot: bytes, context: SlotContext) -> bytes | None:
@@ -56,7 +56,7 @@ class KeyServices:
         self._known: dict[tuple[str, str], KeyService] = {}
 
     def service(self, kind: str, public: str) -> KeyService:
-        """The service of a recipient. Raises `RECIPIENT_INVALID`, and `REPOSITORY_NEWER` for an unknown type."""
+        """The service of a recipient. Raises `RecipientInvalid`, and `RepositoryNewer` for an unknown type."""
         if (kind, public) not in self._known:
             self._known[kind, public] = self._make(kind, public)
         return self._known[kind, public]
@@ -70,7 +70,7 @@ class KeyServices:
             return VaultTransit(public, self._environment, self._clock)
         if kind == AWS_KMS:
             return AwsKms(public, self._environment, self._clock)
-        raise errors.REPOSITORY_NEWER.error(
+        raise errors.RepositoryNewer(
             "the repository is encrypted to a kind of key that this release of backstay does not support",
             why=f"the kind of key is {kind!r}",
         )

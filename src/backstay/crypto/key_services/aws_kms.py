@@ -41,7 +41,7 @@ class AwsKms:
     def __init__(self, public: str, environment: Mapping[str, str], clock: Clock) -> None:
         found = _ARN.fullmatch(address_of(public))
         if found is None:
-            raise errors.RECIPIENT_INVALID.error(
+            raise errors.RecipientInvalid(
                 f"`{public[:100]}` is not a valid key of AWS KMS",
                 next_step="write the key as `aws-kms:arn:aws:kms:REGION:ACCOUNT:key/ID`",
             )
@@ -106,7 +106,7 @@ class AwsKms:
         if kind in _FOREIGN:
             return None
         if kind in _DENIED or answer.status in (401, 403):
-            self._failure = errors.KEY_SERVICE_DENIED.error(
+            self._failure = errors.KeyServiceDenied(
                 f"AWS KMS does not allow these credentials to {operation.lower()} with this key",
                 where=self.public,
                 why=why,
@@ -118,7 +118,7 @@ class AwsKms:
         try:
             return self._credentials.current().credentials
         except NoCredentials as problem:
-            raise errors.KEY_SERVICE_DENIED.error(
+            raise errors.KeyServiceDenied(
                 "no credentials for AWS KMS were found", where=self.public, why=str(problem),
                 next_step="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the pod or machine a role",
             ) from problem  # fmt: skip
@@ -130,4 +130,4 @@ class AwsKms:
             raise self._failed(f"the answer of AWS KMS has no {name}") from None
 
     def _failed(self, why: str) -> errors.BackstayError:
-        return errors.KEY_SERVICE_FAILED.error("the request to AWS KMS failed", where=self.public, why=why)
+        return errors.KeyServiceFailed("the request to AWS KMS failed", where=self.public, why=why)

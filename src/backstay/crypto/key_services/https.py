@@ -17,12 +17,12 @@ _NEXT_STEP = "write the address of the key service as https://HOST:PORT"
 
 
 def require_address(address: str, what: str) -> str:
-    """`address`, if keys and tokens may be sent there. Raises `RECIPIENT_INVALID`."""
+    """`address`, if keys and tokens may be sent there. Raises `RecipientInvalid`."""
     try:
         parts = urlsplit(address)
         parts.port  # noqa: B018  # raises for an invalid port
     except ValueError as problem:
-        raise errors.RECIPIENT_INVALID.error(
+        raise errors.RecipientInvalid(
             f"cannot use the address of the key service `{what[:100]}`", why=str(problem), next_step=_NEXT_STEP
         ) from problem
     why = ""
@@ -31,7 +31,7 @@ def require_address(address: str, what: str) -> str:
     elif parts.scheme == "http" and not is_loopback(parts.hostname):
         why = "its address is plain http: keys would cross the network in clear text"
     if why:
-        raise errors.RECIPIENT_INVALID.error(
+        raise errors.RecipientInvalid(
             f"cannot use the address of the key service `{what[:100]}`", why=why, next_step=_NEXT_STEP
         )
     return address.rstrip("/")
@@ -49,7 +49,7 @@ def post(
     """POST `body`, and repeat this while the service is busy. `authority` is a file with the certificates to trust.
 
     A standby server of Vault redirects to the active server. This function follows one redirect, if keys may be sent to its target.
-    Raises `KEY_SERVICE_FAILED` if there is no answer in time.
+    Raises `KeyServiceFailed` if there is no answer in time.
     """
     parts = urlsplit(address)
 
@@ -65,7 +65,7 @@ def post(
         active = urlsplit(require_address(urljoin(address, answer.headers["Location"]), address))
         return ask(active.geturl())
     except NoAnswer as problem:
-        raise errors.KEY_SERVICE_FAILED.error(
+        raise errors.KeyServiceFailed(
             "the key service does not answer", where=f"{parts.scheme}://{parts.netloc}", why=str(problem)
         ) from problem
 

@@ -37,7 +37,7 @@ class VaultTransit:
     def __init__(self, public: str, environment: Mapping[str, str], clock: Clock) -> None:
         found = _ADDRESS.fullmatch(address_of(public))
         if found is None:
-            raise errors.RECIPIENT_INVALID.error(
+            raise errors.RecipientInvalid(
                 f"`{public[:100]}` is not a valid key of Vault",
                 next_step="write the key as `vault:https://HOST:PORT/MOUNT/KEY`",
             )
@@ -93,7 +93,7 @@ class VaultTransit:
         reasons = parsed.get("errors")
         message = ", ".join(map(str, reasons))[:300] if isinstance(reasons, list) else ""
         if answer.status in (401, 403):
-            self._failure = errors.KEY_SERVICE_DENIED.error(
+            self._failure = errors.KeyServiceDenied(
                 f"Vault does not allow this token to {operation} with this key",
                 where=self.public,
                 why=message or f"status {answer.status}",
@@ -111,7 +111,7 @@ class VaultTransit:
             try:
                 return read_small(file).decode("ascii").strip()
             except (OSError, UnicodeDecodeError) as problem:
-                raise errors.KEY_SERVICE_DENIED.error(
+                raise errors.KeyServiceDenied(
                     "cannot read the file with the Vault token",
                     where=file,
                     why=type(problem).__name__,
@@ -119,7 +119,7 @@ class VaultTransit:
                 ) from problem
         token = self._environment.get("VAULT_TOKEN", "").strip()
         if not token:
-            raise errors.KEY_SERVICE_DENIED.error(
+            raise errors.KeyServiceDenied(
                 "no token for Vault was found",
                 where=self.public,
                 next_step="put the token in the variable VAULT_TOKEN, or the path of a file with the token in VAULT_TOKEN_FILE",
@@ -127,7 +127,7 @@ class VaultTransit:
         return token
 
     def _failed(self, why: str) -> errors.BackstayError:
-        return errors.KEY_SERVICE_FAILED.error("the request to Vault failed", where=self.public, why=why)
+        return errors.KeyServiceFailed("the request to Vault failed", where=self.public, why=why)
 
 
 def _bound(context: SlotContext) -> str:

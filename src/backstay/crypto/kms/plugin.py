@@ -16,7 +16,7 @@ _OWN_CONNECTION = (("grpc.use_local_subchannel_pool", 1),)
 
 
 def call(endpoint: str, method: str, request: bytes, timeout_seconds: float) -> bytes:
-    """The answer of the plugin. Each call opens a connection, because calls are rare. Raises `KMS_PLUGIN_FAILED`."""
+    """The answer of the plugin. Each call opens a connection, because calls are rare. Raises `KmsPluginFailed`."""
     try:
         with grpc.insecure_channel(_target(endpoint), _OWN_CONNECTION) as channel:
             unary: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(method)
@@ -24,7 +24,7 @@ def call(endpoint: str, method: str, request: bytes, timeout_seconds: float) -> 
     except grpc.RpcError as problem:
         details = getattr(problem, "details", None)  # the class `RpcError` does not declare this method
         why = str(details() if callable(details) else problem)
-        raise errors.KMS_PLUGIN_FAILED.error(
+        raise errors.KmsPluginFailed(
             "the KMS plugin of the API server did not decrypt a key", where=endpoint, why=why
         ) from problem  # fmt: skip
 

@@ -88,12 +88,12 @@ def _if_listening(health: EndpointHealth) -> EndpointHealth:
     attempt = try_ports([url], resolves_like_etcd=True).get(url)
     if attempt is None or attempt.reach is Reach.ACCEPTED:
         return health
-    return replace(health, problem=errors.ENDPOINT_UNREACHABLE.error(f"cannot connect to {url}", why=attempt.why))
+    return replace(health, problem=errors.EndpointUnreachable(f"cannot connect to {url}", why=attempt.why))
 
 
 def without_answer(options: ConnectionOptions, why: str) -> LiveFacts:
     """The facts about endpoints whose probe has failed."""
-    problem = errors.DEADLINE_EXCEEDED.error("the member did not answer", why=why)
+    problem = errors.DeadlineExceeded("the member did not answer", why=why)
     return LiveFacts(tuple(EndpointHealth(endpoint, problem=problem) for endpoint in options.endpoints))
 
 

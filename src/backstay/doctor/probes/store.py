@@ -101,7 +101,7 @@ def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
             return stored
     if not is_locked(database):  # no etcd runs at this moment, so the writes are from an etcd that fails at each start
         return stored
-    in_use = errors.DIRECTORY_IN_USE.error(
+    in_use = errors.DirectoryInUse(
         f"etcd is running and writes to `{data_dir}`, so doctor cannot check the files", where=str(database)
     )
     return StoredFacts(database, None, problem=in_use)
@@ -217,7 +217,7 @@ def _of_files(data_dir: Path, log_dir: Path) -> StoredFacts:
     around = [finding for finding in contents.findings if finding.code != DIRECTORY_MODE_WRONG.code]
     stored = _inspected(data_dir / "member" / "snap" / "db", with_trailer=False)
     if not contents.segments and _was_never_used(stored):
-        absent = errors.SOURCE_NOT_FOUND.error(
+        absent = errors.SourceNotFound(
             "etcd has created this database, but has never finished starting", where=str(stored.path)
         )
         unused = DIRECTORY_NO_MEMBER.at(str(data_dir), "etcd has created files here, but has never finished starting")

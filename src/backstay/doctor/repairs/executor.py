@@ -119,7 +119,7 @@ class Executor:
         return Plan(repair, partial(Executor.fix, repair=repair, facts=facts)) if repair is not None else None
 
     def fix(self, repair: Repair, facts: Facts) -> Outcome:
-        """Carry out a repair. Raises `REPAIR_REFUSED`, `START_PREVENTED` and the errors of the snapshot, before any change."""
+        """Carry out a repair. Raises `RepairRefused`, `StartPrevented` and the errors of the snapshot, before any change."""
         with self._lock_journals(repair) as directory:
             for step in repair.steps:
                 step.require_unchanged()
@@ -146,7 +146,7 @@ class Executor:
             return self._run(journal)
 
     def undo(self) -> Outcome:
-        """Take the last repair back. Raises `START_PREVENTED`, and `REPAIR_REFUSED` if somebody has changed one of its files."""
+        """Take the last repair back. Raises `StartPrevented`, and `RepairRefused` if somebody has changed one of its files."""
         with exclusive(self.machine.host, self.machine.disk, has_driver=self.has_driver):
             journal = self.last()
             if not journal.is_open:
@@ -173,11 +173,11 @@ class Executor:
         )
 
     def last(self) -> RepairJournal:
-        """The newest repair that was not undone. Raises `REPAIR_REFUSED` if there is none."""
+        """The newest repair that was not undone. Raises `RepairRefused` if there is none."""
         if (
             journal := journals.newest(self.machine.host, self.machine.disk, self.machine.clock, self.data_dir)
         ) is None:
-            raise errors.REPAIR_REFUSED.error(
+            raise errors.RepairRefused(
                 "this host has no repair to undo",
                 where=str(self.machine.host.path(journals.DIRECTORY)),
                 next_step=advice(
@@ -383,7 +383,7 @@ def _keys_in(database: Path, clock: Clock) -> KnownKeys:
         with StoredSource(open_store(database, refuse_in_use=False)) as source:
             keys = _keys_of(source, source.revision)
         if database.stat().st_mtime_ns != written:
-            raise errors.SOURCE_CHANGED.error("etcd has written while the keys were read", where=str(database))
+            raise errors.SourceChanged("etcd has written while the keys were read", where=str(database))
         return keys
 
     return between_starts(read, clock)

@@ -93,7 +93,7 @@ def create(
 
 
 def newest(host: Host, disk: Disk, clock: Clock, data_dir: Path | None = None) -> RepairJournal | None:
-    """The newest repair that was not undone, and is not of another etcd than `data_dir`. Raises `FORMAT_INVALID`, `OSError`."""
+    """The newest repair that was not undone, and is not of another etcd than `data_dir`. Raises `FormatInvalid`, `OSError`."""
     for path in journal_lines.paths(host.path(DIRECTORY), newest_first=True):
         journal = RepairJournal.open(path, disk, clock)
         if journal.state is not State.ROLLED_BACK and (data_dir is None or journal.data_dir in (None, str(data_dir))):

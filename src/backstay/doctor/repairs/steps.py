@@ -72,9 +72,9 @@ class Machine:
 
     @property
     def cluster(self) -> ConnectionOptions:
-        """The options. Raises `NO_ETCD_FOUND` if there are none."""
+        """The options. Raises `NoEtcdFound` if there are none."""
         if self.options is None:
-            raise errors.NO_ETCD_FOUND.error("the repair needs a connection to etcd")
+            raise errors.NoEtcdFound("the repair needs a connection to etcd")
         return self.options
 
     @contextlib.contextmanager
@@ -83,7 +83,7 @@ class Machine:
         options = ConnectionOptions.of([url], self.cluster.credentials) if url else self.cluster
         with Client(options, clock=self.clock) as client:
             yield Membership(
-                client=client, clock=self.clock, where=str(options.endpoints[0]), refusal=errors.MEMBERSHIP_STUCK
+                client=client, clock=self.clock, where=str(options.endpoints[0]), refusal=errors.MembershipStuck
             )
 
 
@@ -104,7 +104,7 @@ class Step(ABC):
         """Take the change back."""
 
     def require_unchanged(self) -> None:  # noqa: B027 (only steps that change files can be outdated)
-        """Raise `REPAIR_REFUSED` if somebody else has changed what this step changes."""
+        """Raise `RepairRefused` if somebody else has changed what this step changes."""
 
     def require_possible(self, machine: Machine) -> None:  # noqa: B027 (a failure of most steps can be undone)
         """Raise an error if this step would fail. All steps are asked before the first one begins."""
@@ -192,7 +192,7 @@ class WriteFile(Step):
 
     def require_unchanged(self) -> None:
         if text_of(self.path) not in (self.before, self.after):
-            raise errors.REPAIR_REFUSED.error(
+            raise errors.RepairRefused(
                 f"somebody has changed `{self.path}` since the repair was planned",
                 where=str(self.path),
                 next_step="make the change by hand; if the repair had begun, its journal has the old and the new text",
@@ -367,7 +367,7 @@ class Restart(Step):
     """Let a program start again with the files as they are now. An undo does that too, after it has put the files back."""
 
     def require_restartable(self, machine: Machine) -> None:
-        """Raise `START_PREVENTED` if the program runs, and might not start again."""
+        """Raise `StartPrevented` if the program runs, and might not start again."""
 
     def undo(self, machine: Machine) -> None:
         self.apply(machine)
@@ -530,7 +530,7 @@ class Promote(Step):
                     options = replace(machine.cluster, credentials=machine.cluster.credentials.without_login())
                     for health in locate_members([member], options, machine.clock).values():
                         if difference := compare_learner(membership, options.only(health.endpoint)):
-                            raise errors.MEMBERS_DISAGREE.error(f"the learner lacks data of the cluster: {difference}")
+                            raise errors.MembersDisagree(f"the learner lacks data of the cluster: {difference}")
                     membership.promote(member.peer_urls, hex_id(self.member))
 
 

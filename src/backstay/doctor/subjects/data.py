@@ -114,7 +114,7 @@ def database(facts: Facts) -> Iterator[Finding]:
     if not isinstance(stored, StoredFacts):
         return
     where = shown(stored.path)
-    problem, remedy = stored.problem, advice(errors.FORMAT_INVALID.next_step) if facts.is_of_snapshot else ""
+    problem, remedy = stored.problem, advice(errors.FormatInvalid.kind.next_step) if facts.is_of_snapshot else ""
     if isinstance(problem, errors.SourceUnreadable | errors.DirectoryInUse):
         stop = advice(_STOP_FIRST) if isinstance(problem, errors.DirectoryInUse) else ""
         yield CHECK_NOT_RUN.at("database and log", str(problem), remedy=stop)

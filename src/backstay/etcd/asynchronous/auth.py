@@ -29,12 +29,12 @@ class AsyncAuth:
         return header_of((await self._caller.unary(methods.AUTH_DISABLE, rpc.AuthDisableRequest())).header)
 
     async def status(self) -> AuthStatus:
-        """Whether authentication is on. Raises `REQUEST_REFUSED` on 3.4, which lacks the call."""
+        """Whether authentication is on. Raises `RequestRefused` on 3.4, which lacks the call."""
         response = await self._caller.unary(methods.AUTH_STATUS, rpc.AuthStatusRequest())
         return AuthStatus(header_of(response.header), response.enabled, response.authRevision)
 
     async def authenticate(self, name: str, password: str) -> str:
-        """A token for the user. Raises `AUTHENTICATION_FAILED`."""
+        """A token for the user. Raises `AuthenticationFailed`."""
         return (
             await self._caller.unary(methods.AUTHENTICATE, rpc.AuthenticateRequest(name=name, password=password))
         ).token

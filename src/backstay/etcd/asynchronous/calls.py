@@ -114,8 +114,8 @@ class AsyncCaller:
     ) -> Response:
         """The answer of `endpoint`, or of the first endpoint that answers.
 
-        Raises the error that `etcd.grpc_errors.translate` returns for etcd's refusal, `ENDPOINT_UNREACHABLE`, `ENDPOINT_TLS`, or
-        `NO_HEALTHY_ENDPOINT` if several endpoints failed in different ways.
+        Raises the error that `etcd.grpc_errors.translate` returns for etcd's refusal, `EndpointUnreachable`, `EndpointTls`, or
+        `NoHealthyEndpoint` if several endpoints failed in different ways.
         """
         seconds = timeout_seconds or self.options.seconds(method.deadline)
         ends = time.monotonic() + seconds
@@ -194,7 +194,7 @@ class AsyncCaller:
     async def link(self, endpoint: Endpoint, *, has_choice: bool = False) -> AsyncLink:
         """A connected link to `endpoint`. If the call has no choice, and the endpoint has ever answered, a refusal is retried.
 
-        Raises `ENDPOINT_UNREACHABLE`, `ENDPOINT_TLS`, `CREDENTIALS_UNREADABLE` or `CREDENTIALS_INVALID`, at the latest after
+        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`, at the latest after
         the dial timeout and the time for a diagnosis.
         """
         self._refuse_if_closed()
@@ -247,7 +247,7 @@ class AsyncCaller:
 
     def _refuse_if_closed(self) -> None:
         if self._is_closed:
-            raise errors.USAGE.error("the client is closed", next_step="create a new client")
+            raise errors.Usage("the client is closed", next_step="create a new client")
 
     async def _goes_round_again(self, endpoint: Endpoint | None, ends: float) -> bool:
         """Whether a call tries its endpoints again after all have failed; if so, this returns after a pause."""
@@ -264,7 +264,7 @@ class AsyncCaller:
         leaderless = [str(endpoint) for endpoint, problem in problems.items() if problem.why == NO_LEADER]
         if len(problems) == 1 or not leaderless or self.options.requires_leader:
             return together(list(problems.values()))
-        return errors.DEADLINE_EXCEEDED.error(
+        return errors.DeadlineExceeded(
             f"etcd did not complete the request {name} in time",
             where=", ".join(leaderless),
             why="no member that answers has a leader; the request had no effect",

@@ -70,7 +70,7 @@ class AsyncClient(AsyncClosing):
         return await self._caller.unary(method, request, endpoint=endpoint, timeout_seconds=timeout_seconds)
 
     async def log_in(self) -> None:
-        """Log in now, and not only at the first call. Raises `AUTHENTICATION_FAILED`."""
+        """Log in now, and not only at the first call. Raises `AuthenticationFailed`."""
         await self._caller.log_in()
 
     async def close(self) -> None:

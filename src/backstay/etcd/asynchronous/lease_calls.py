@@ -13,12 +13,12 @@ class AsyncLeaseCalls:
         self._caller = caller
 
     async def grant(self, ttl_seconds: int, *, lease_id: LeaseId | int = 0) -> results.LeaseGrant:
-        """A new lease; with id 0 etcd chooses the id. Raises `REQUEST_REFUSED` if the id exists."""
+        """A new lease; with id 0 etcd chooses the id. Raises `RequestRefused` if the id exists."""
         response = await self._caller.unary(methods.LEASE_GRANT, rpc.LeaseGrantRequest(TTL=ttl_seconds, ID=lease_id))
         return results.LeaseGrant(results.header_of(response.header), LeaseId(response.ID), response.TTL)
 
     async def revoke(self, lease_id: LeaseId | int, *, timeout_seconds: float | None = None) -> results.Header:
-        """End a lease now and delete its keys. Raises `REQUEST_REFUSED` if it does not exist."""
+        """End a lease now and delete its keys. Raises `RequestRefused` if it does not exist."""
         request = rpc.LeaseRevokeRequest(ID=lease_id)
         return results.header_of(
             (await self._caller.unary(methods.LEASE_REVOKE, request, timeout_seconds=timeout_seconds)).header

@@ -30,7 +30,7 @@ class AsyncMaintenance:
     async def hash_kv(self, revision: Revision | int = 0, *, endpoint: Endpoint | None = None) -> HashKV:
         """The hash of all records up to `revision` (0: the newest).
 
-        `HashKV.revision` is the revision that was hashed. Raises `REVISION_COMPACTED` or `REVISION_FUTURE`.
+        `HashKV.revision` is the revision that was hashed. Raises `RevisionCompacted` or `RevisionFuture`.
         """
         response = await self._caller.unary(methods.HASH_KV, rpc.HashKVRequest(revision=revision), endpoint=endpoint)
         return results.hash_kv_of(response, Revision(revision))
@@ -63,7 +63,7 @@ class AsyncMaintenance:
         )
 
     async def move_leader(self, target: MemberId | int, *, endpoint: Endpoint | None = None) -> None:
-        """Transfer the leadership to `target`. Raises `REQUEST_REFUSED` if `endpoint` is not the leader."""
+        """Transfer the leadership to `target`. Raises `RequestRefused` if `endpoint` is not the leader."""
         await self._caller.unary(methods.MOVE_LEADER, rpc.MoveLeaderRequest(targetID=target), endpoint=endpoint)
 
     async def downgrade(self, action: DowngradeAction, version: str = "") -> tuple[Header, str]:

@@ -18,7 +18,7 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
     """A running snapshot of one member. Iterate to the end, or call `cancel()`; leaving an `async with` block cancels it too.
 
     The iteration raises `DEADLINE_EXCEEDED` if no data arrives within the idle timeout,
-    `STREAM_BROKEN` if the stream ends early, and the error for a refusal by etcd.
+    `StreamBroken` if the stream ends early, and the error for a refusal by etcd.
     """
 
     def __init__(self, caller: AsyncCaller, endpoint: Endpoint | None, idle_seconds: float) -> None:
@@ -69,7 +69,7 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
         if self._is_cancelled:
             raise StopAsyncIteration from problem
         if problem.code is StatusCode.DEADLINE_EXCEEDED:
-            raise errors.DEADLINE_EXCEEDED.error(
+            raise errors.DeadlineExceeded(
                 "etcd stopped sending the snapshot",
                 where=str(endpoint),
                 why=f"no data arrived for {self._idle_seconds:g} s",
@@ -101,7 +101,7 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
 
 def _unreadable(endpoint: Endpoint | None) -> errors.BackstayError:
     """If etcd cannot read its file, older releases send empty chunks without end."""
-    return errors.STREAM_BROKEN.error(
+    return errors.StreamBroken(
         "etcd cannot read its database for the snapshot",
         where=str(endpoint),
         why="etcd sends no data, although bytes remain; somebody may have deleted or replaced its database",
@@ -110,4 +110,4 @@ def _unreadable(endpoint: Endpoint | None) -> errors.BackstayError:
 
 
 def _broken(endpoint: Endpoint, why: str) -> errors.BackstayError:
-    return errors.STREAM_BROKEN.error("the transfer of the snapshot was interrupted", where=str(endpoint), why=why)
+    return errors.StreamBroken("the transfer of the snapshot was interrupted", where=str(endpoint), why=why)

@@ -137,8 +137,8 @@ class WatchPosition:
     def accept(self, response: rpc.WatchResponse, endpoint: Endpoint) -> WatchBatch | None:
         """The batch to deliver; None if the response contains nothing for the caller.
 
-        Raises `REVISION_COMPACTED` (with `compact_revision` in its text), `PERMISSION_DENIED`, `AUTHENTICATION_FAILED` or
-        `REQUEST_REFUSED` if etcd has cancelled the watch.
+        Raises `RevisionCompacted` (with `compact_revision` in its text), `PermissionDenied`, `AuthenticationFailed` or
+        `RequestRefused` if etcd has cancelled the watch.
         """
         if response.canceled:
             raise cancellation_error(response, endpoint, self._next)
@@ -199,7 +199,7 @@ def cancellation_error(response: rpc.WatchResponse, endpoint: Endpoint, wanted: 
 
 
 class WatchCompacted(errors.RevisionCompacted):
-    """`REVISION_COMPACTED` with the numbers: the history before `compact_revision` is deleted; the watch needed `wanted`."""
+    """`RevisionCompacted` with the numbers: the history before `compact_revision` is deleted; the watch needed `wanted`."""
 
     def __init__(self, what: str, *, where: str, why: str, compact_revision: Revision, wanted: Revision) -> None:
         super().__init__(what, where=where, why=why)

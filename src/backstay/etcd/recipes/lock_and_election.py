@@ -54,7 +54,7 @@ class Candidate:
         """Write this candidate's key and wait until it is the oldest; returns the response header from that moment.
 
         Each step can be repeated safely, so the wait outlives failures of members. From then on, the session ends if the key is
-        deleted. Raises `WaitTimeout` after `wait_seconds`, `SESSION_ENDED`, and the errors of the client that cannot pass.
+        deleted. Raises `WaitTimeout` after `wait_seconds`, `SessionEnded`, and the errors of the client that cannot pass.
         """
         ends = math.inf if wait_seconds is None else time.monotonic() + wait_seconds
         while not self.session.is_over:
@@ -78,7 +78,7 @@ class Candidate:
         raise self._ended("while the client waited for the lock or the election")
 
     def proclaim(self, value: bytes) -> None:
-        """Change the value of the leader without a new election. Raises `SESSION_ENDED` if it is no longer the leader."""
+        """Change the value of the leader without a new election. Raises `SessionEnded` if it is no longer the leader."""
         put = Operation.put(self.key, value, lease=self.session.lease_id)
         if not self.session.client.kv.txn((self.is_there,), (put,)).succeeded:
             self.session.end()
@@ -157,7 +157,7 @@ class Candidate:
                 pause(RETRY_SECONDS)
 
     def _ended(self, when: str) -> errors.BackstayError:
-        return errors.SESSION_ENDED.error(
+        return errors.SessionEnded(
             f"the lease or the key of this client has ended {when}", where=self.key.decode("utf-8", "replace")
         )
 

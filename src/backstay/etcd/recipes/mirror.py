@@ -42,7 +42,7 @@ class Mirror:
     def follow(self, since: Revision | int) -> Iterator[int]:
         """Copy every change from revision `since` on, until the iteration is closed; yields the number of changes each time.
 
-        Raises `REVISION_COMPACTED` if a compaction has deleted some of these changes; then a new copy is needed.
+        Raises `RevisionCompacted` if a compaction has deleted some of these changes; then a new copy is needed.
         """
         key, range_end = self.prefix or b"\x00", prefix_end(self.prefix) if self.prefix else FROM_KEY
         with self.source.watch(key, range_end=range_end, start_revision=since, follows_progress=True) as watcher:

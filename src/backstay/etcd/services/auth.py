@@ -42,12 +42,12 @@ class Auth:
         return header_of(self._caller.unary(methods.AUTH_DISABLE, rpc.AuthDisableRequest()).header)
 
     def status(self) -> AuthStatus:
-        """Whether authentication is on. Raises `REQUEST_REFUSED` on 3.4, which lacks the call."""
+        """Whether authentication is on. Raises `RequestRefused` on 3.4, which lacks the call."""
         response = self._caller.unary(methods.AUTH_STATUS, rpc.AuthStatusRequest())
         return AuthStatus(header_of(response.header), response.enabled, response.authRevision)
 
     def authenticate(self, name: str, password: str) -> str:
-        """A token for the user. Raises `AUTHENTICATION_FAILED`."""
+        """A token for the user. Raises `AuthenticationFailed`."""
         return self._caller.unary(methods.AUTHENTICATE, rpc.AuthenticateRequest(name=name, password=password)).token
 
     def add_user(self, name: str, password: str = "", *, has_no_password: bool = False) -> Header:

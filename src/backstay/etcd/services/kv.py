@@ -36,7 +36,7 @@ class KV:
         """The keys from `key` up to but not including `range_end`, at `revision`; without `range_end`, only `key`.
 
         With `transactions.FROM_KEY` as `range_end`, every key from `key` on is read; `prefix_end` gives the range end for a prefix.
-        Raises `REVISION_COMPACTED`, `REVISION_FUTURE`.
+        Raises `RevisionCompacted`, `RevisionFuture`.
         """
         request = range_request(key, options)
         return results.range_of(self._caller.unary(methods.RANGE, request, timeout_seconds=timeout_seconds))
@@ -44,7 +44,7 @@ class KV:
     def stream_range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
         """The answer to `request`, joined from the parts that etcd 3.7 streams. It may be larger than a single gRPC message.
 
-        Raises `REQUEST_REFUSED` on older releases.
+        Raises `RequestRefused` on older releases.
         """
         return self._stream_range(request, may_renew_token=True)
 
@@ -80,7 +80,7 @@ class KV:
         """All keys with `prefix`, sorted, in pages. All pages have the same revision: `revision`, or the newest if it is 0.
 
         With `range_end`, the keys from `prefix` up to but not including `range_end`.
-        It yields at least one page, so the caller gets the revision even of an empty range. Raises `REVISION_COMPACTED` if that
+        It yields at least one page, so the caller gets the revision even of an empty range. Raises `RevisionCompacted` if that
         revision is compacted in the meantime; then start again at the newest revision.
         """
         options: RangeOptions = {"limit": page_keys, "keys_only": keys_only, "serializable": serializable}

@@ -135,8 +135,8 @@ class Caller:
     ) -> Response:
         """The answer of `endpoint`, or of the first endpoint that answers.
 
-        Raises the error that `etcd.grpc_errors.translate` returns for etcd's refusal, `ENDPOINT_UNREACHABLE`, `ENDPOINT_TLS`, or
-        `NO_HEALTHY_ENDPOINT` if several endpoints failed in different ways.
+        Raises the error that `etcd.grpc_errors.translate` returns for etcd's refusal, `EndpointUnreachable`, `EndpointTls`, or
+        `NoHealthyEndpoint` if several endpoints failed in different ways.
         """
         seconds = timeout_seconds or self.options.seconds(method.deadline)
         ends = time.monotonic() + seconds
@@ -215,7 +215,7 @@ class Caller:
     def link(self, endpoint: Endpoint, *, has_choice: bool = False) -> Link:
         """A connected link to `endpoint`. If the call has no choice, and the endpoint has ever answered, a refusal is retried.
 
-        Raises `ENDPOINT_UNREACHABLE`, `ENDPOINT_TLS`, `CREDENTIALS_UNREADABLE` or `CREDENTIALS_INVALID`, at the latest after
+        Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`, at the latest after
         the dial timeout and the time for a diagnosis.
         """
         self._refuse_if_closed()
@@ -266,7 +266,7 @@ class Caller:
 
     def _refuse_if_closed(self) -> None:
         if self._is_closed:
-            raise errors.USAGE.error("the client is closed", next_step="create a new client")
+            raise errors.Usage("the client is closed", next_step="create a new client")
 
     def _goes_round_again(self, endpoint: Endpoint | None, ends: float) -> bool:
         """Whether a call tries its endpoints again after all have failed; if so, this returns after a pause."""
@@ -283,7 +283,7 @@ class Caller:
         leaderless = [str(endpoint) for endpoint, problem in problems.items() if problem.why == NO_LEADER]
         if len(problems) == 1 or not leaderless or self.options.requires_leader:
             return together(list(problems.values()))
-        return errors.DEADLINE_EXCEEDED.error(
+        return errors.DeadlineExceeded(
             f"etcd did not complete the request {name} in time",
             where=", ".join(leaderless),
             why="no member that answers has a leader; the request had no effect",
@@ -374,10 +374,10 @@ def together(problems: list[errors.BackstayError]) -> errors.BackstayError:
     why = "; ".join(f"{problem.where}: {problem.why or problem.what}" for problem in problems)
     if all(problem.kind is first.kind for problem in problems):
         where = ", ".join(problem.where for problem in problems)
-        return first.kind.error(
+        return first.restated(
             f"none of the {len(problems)} endpoints could be used", where=where, why=why, next_step=_next_step(problems)
         )
-    return errors.NO_HEALTHY_ENDPOINT.error(f"none of the {len(problems)} endpoints could be used", why=why)
+    return errors.NoHealthyEndpoint(f"none of the {len(problems)} endpoints could be used", why=why)
 
 
 def _next_step(problems: list[errors.BackstayError]) -> str:

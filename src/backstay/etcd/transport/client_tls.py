@@ -42,7 +42,7 @@ def server_name(endpoint: Endpoint, credentials: Credentials) -> str:
 def context_of(credentials: Credentials, clock: Clock, protocol: str = "h2") -> ssl.SSLContext:
     """The TLS settings for these credentials.
 
-    Raises `CREDENTIALS_UNREADABLE` or `CREDENTIALS_INVALID`, naming the file.
+    Raises `CredentialsUnreadable` or `CredentialsInvalid`, naming the file.
     """
     if credentials.insecure_skip_tls_verify:
         context = client_context(trust=Trust.ANY)
@@ -105,7 +105,7 @@ def _write(descriptor: int, data: bytes) -> None:
 
 
 def check(credentials: Credentials, clock: Clock) -> None:
-    """Find out whether the files are the reason of a failure. Raises `CREDENTIALS_INVALID`, naming the file."""
+    """Find out whether the files are the reason of a failure. Raises `CredentialsInvalid`, naming the file."""
     now = clock.now()
     if credentials.cacert and not credentials.insecure_skip_tls_verify:
         authorities = _certificates(credentials.cacert, _read(credentials.cacert, "--cacert"))
@@ -131,11 +131,11 @@ def _read(path: str, flag: str) -> bytes:
 
 
 def _invalid(path: str, why: str) -> errors.BackstayError:
-    return errors.CREDENTIALS_INVALID.error(f"the certificate or key file `{path}` cannot be used", where=path, why=why)
+    return errors.CredentialsInvalid(f"the certificate or key file `{path}` cannot be used", where=path, why=why)
 
 
 def _expired(path: str, when: datetime, next_step: str) -> errors.BackstayError:
-    return errors.CREDENTIALS_INVALID.error(
+    return errors.CredentialsInvalid(
         f"the certificate `{path}` has expired",
         where=path,
         why=f"it was valid until {when:%Y-%m-%d %H:%M:%S} UTC",

@@ -47,7 +47,7 @@ def explain(
 ) -> errors.BackstayError:
     """The error that tells the user why there is no connection to `endpoint`.
 
-    Raises `CREDENTIALS_INVALID` if a file of the user is the reason.
+    Raises `CredentialsInvalid` if a file of the user is the reason.
     """
     if isinstance(problem, ssl.SSLCertVerificationError):
         return _untrusted(endpoint, credentials, problem)
@@ -55,11 +55,9 @@ def explain(
         client_tls.check(credentials, clock)
         return _refused(endpoint, credentials, problem)
     if isinstance(problem, OSError):
-        return errors.ENDPOINT_UNREACHABLE.error(
-            f"no connection to {endpoint}", where=str(endpoint), why=_reason(problem)
-        )
+        return errors.EndpointUnreachable(f"no connection to {endpoint}", where=str(endpoint), why=_reason(problem))
     if isinstance(problem.__cause__, TimeoutError):  # a member that starts, hangs or has no processor time
-        return errors.ENDPOINT_UNREACHABLE.error(
+        return errors.EndpointUnreachable(
             f"the connection to {endpoint} timed out",
             where=str(endpoint),
             why="the member accepted the connection, but did not answer in time",
@@ -70,7 +68,7 @@ def explain(
         if _speaks_plain_text(endpoint):
             return _plain_text(endpoint, "the port answered plain HTTP/2")
         if not _is_listening(endpoint):
-            return errors.ENDPOINT_UNREACHABLE.error(
+            return errors.EndpointUnreachable(
                 f"{endpoint} has stopped listening",
                 where=str(endpoint),
                 why=why,
@@ -79,7 +77,7 @@ def explain(
         if not credentials.cert:
             return _client_certificate_missing(endpoint, why)
         return _tls_failed(endpoint, why)
-    return unexpected_tls(endpoint) or errors.ENDPOINT_UNREACHABLE.error(
+    return unexpected_tls(endpoint) or errors.EndpointUnreachable(
         f"{endpoint} accepts connections but does not answer like etcd",
         where=str(endpoint),
         why=why,
@@ -94,7 +92,7 @@ def after_answers(problem: errors.BackstayError) -> errors.BackstayError:
     """
     if not isinstance(problem, errors.EndpointTls) or not isinstance(problem.__cause__, NoGreeting | ssl.SSLEOFError):
         return problem
-    return errors.ENDPOINT_UNREACHABLE.error(
+    return errors.EndpointUnreachable(
         f"{problem.where} accepts connections, but closes them", where=problem.where, why=problem.why
     )
 
@@ -124,7 +122,7 @@ def unexpected_tls(endpoint: Endpoint) -> errors.BackstayError | None:
     """The error if the server at an http:// address uses TLS."""
     if endpoint.is_tls or not _speaks_tls(endpoint):
         return None
-    return errors.ENDPOINT_TLS.error(
+    return errors.EndpointTls(
         f"{endpoint} uses TLS, but the client connected without TLS",
         where=str(endpoint),
         why="the port answered a TLS handshake",
@@ -164,7 +162,7 @@ def _speaks_plain_text(endpoint: Endpoint) -> bool:
 
 
 def _plain_text(endpoint: Endpoint, why: str) -> errors.BackstayError:
-    return errors.ENDPOINT_TLS.error(
+    return errors.EndpointTls(
         f"{endpoint} does not use TLS", where=str(endpoint), why=why,
         next_step=OtherScheme.of("if this etcd is meant to run without TLS, write http://", [f"http://{endpoint.address}"]),
     )  # fmt: skip
@@ -197,7 +195,7 @@ def _untrusted(
         step = (
             "give the CA that signed etcd's server certificate with --cacert (kubeadm: /etc/kubernetes/pki/etcd/ca.crt)"
         )
-    return errors.ENDPOINT_TLS.error(what, where=str(endpoint), why=reason, next_step=step)
+    return errors.EndpointTls(what, where=str(endpoint), why=reason, next_step=step)
 
 
 def _refused(endpoint: Endpoint, credentials: Credentials, problem: ssl.SSLError) -> errors.BackstayError:
@@ -207,7 +205,7 @@ def _refused(endpoint: Endpoint, credentials: Credentials, problem: ssl.SSLError
     if any(alert in reason for alert in _CLIENT_CERTIFICATE_ALERTS):
         if not credentials.cert:
             return _client_certificate_missing(endpoint, reason)
-        return errors.ENDPOINT_TLS.error(
+        return errors.EndpointTls(
             f"{endpoint} rejected the client certificate `{credentials.cert}`", where=str(endpoint), why=reason,
             next_step="give a client certificate that was signed by the CA in etcd's --trusted-ca-file",
         )  # fmt: skip
@@ -217,14 +215,14 @@ def _refused(endpoint: Endpoint, credentials: Credentials, problem: ssl.SSLError
 
 
 def _client_certificate_missing(endpoint: Endpoint, reason: str) -> errors.BackstayError:
-    return errors.ENDPOINT_TLS.error(
+    return errors.EndpointTls(
         f"{endpoint} seems to require a client certificate, but none was given", where=str(endpoint), why=reason,
         next_step="give --cert and --key (kubeadm: /etc/kubernetes/pki/etcd/healthcheck-client.crt and .key)",
     )  # fmt: skip
 
 
 def _tls_failed(endpoint: Endpoint, reason: str) -> errors.BackstayError:
-    return errors.ENDPOINT_TLS.error(f"the TLS handshake with {endpoint} failed", where=str(endpoint), why=reason)
+    return errors.EndpointTls(f"the TLS handshake with {endpoint} failed", where=str(endpoint), why=reason)
 
 
 def _reason(problem: OSError) -> str:

@@ -21,7 +21,7 @@ class Dialed(NamedTuple):
 def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, patient: bool) -> Dialed:
     """Connect within the dial timeout. With `patient`, failed attempts are repeated until the timeout.
 
-    Raises `ENDPOINT_UNREACHABLE`, `ENDPOINT_TLS`, `CREDENTIALS_UNREADABLE` or `CREDENTIALS_INVALID`.
+    Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`.
     """
     credentials, seconds = options.credentials, options.dial_timeout_seconds
     context = client_tls.context_of(credentials, clock) if endpoint.is_tls else None

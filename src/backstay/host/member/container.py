@@ -19,7 +19,7 @@ from backstay.runtime import file_status
 
 @dataclass(frozen=True, kw_only=True)
 class ContainerMember(HostMember):
-    """The methods that call docker raise `HOST_REFUSED` if it fails."""
+    """The methods that call docker raise `HostRefused` if it fails."""
 
     name: str
 

@@ -127,14 +127,14 @@ class HostMember(ABC):
         """What would keep this member from starting, if it stopped now."""
 
     def require_restartable(self) -> None:
-        """Raise `START_PREVENTED` if this member may be running, and is not known to be able to start again."""
+        """Raise `StartPrevented` if this member may be running, and is not known to be able to start again."""
         if self.is_running() is False:
             return
         obstacles = self.start_obstacles()
         if isinstance(obstacles, Unknown):
             obstacles = (obstacle_of(obstacles),)
         if obstacles:
-            raise errors.START_PREVENTED.error(
+            raise errors.StartPrevented(
                 f"{self.program} might not start again, so backstay has not stopped it",
                 why="; ".join(obstacle.why for obstacle in obstacles),
                 next_step="; ".join(obstacle.remedy for obstacle in obstacles),
@@ -151,7 +151,7 @@ class HostMember(ABC):
         return False
 
     def wait_stopped(self, *, timeout: float, kill_after: float = math.inf) -> None:
-        """Wait until nothing of this member runs, and kill it after `kill_after` seconds. Raises `COMPONENT_STUCK`."""
+        """Wait until nothing of this member runs, and kill it after `kill_after` seconds. Raises `ComponentStuck`."""
         is_running: Maybe[bool] = True
         for elapsed in poll(self.clock, timeout=timeout):
             is_running = self.is_running()
@@ -163,7 +163,7 @@ class HostMember(ABC):
             why, remedy = obstacle_of(is_running)
         else:
             why, remedy = self._why_not_stopped()
-        raise errors.COMPONENT_STUCK.error(
+        raise errors.ComponentStuck(
             f"{self.program} did not stop within {timeout:.0f} s",
             where=", ".join(f"process {process.pid}" for process in self.processes()),
             why=why,
@@ -193,7 +193,7 @@ class HostMember(ABC):
     def restart(self, *, is_changed: bool = False) -> None:
         """Let the member start with its present files. `is_changed` says that its manifest or unit has changed.
 
-        Raises `START_PREVENTED` instead of stopping a member that might not start again.
+        Raises `StartPrevented` instead of stopping a member that might not start again.
         """
 
     def reload(self) -> None:
@@ -202,10 +202,10 @@ class HostMember(ABC):
     # The data
 
     def wait_unlocked(self, data_directory: Path) -> None:
-        """Wait until no process locks the database. Raises `DIRECTORY_IN_USE`."""
+        """Wait until no process locks the database. Raises `DirectoryInUse`."""
         database = data_directory / "member" / "snap" / "db"
         if not wait_until(lambda: not is_locked(database), self.clock, timeout=UNLOCK_SECONDS):
-            raise errors.DIRECTORY_IN_USE.error(
+            raise errors.DirectoryInUse(
                 f"a process still uses `{data_directory}`, although etcd was stopped",
                 where=str(database),
                 why="the process has locked etcd's database",

@@ -69,7 +69,7 @@ class Kubelet:
         return ()
 
     def restart(self) -> None:
-        """Let the kubelet start with new settings or a new certificate, whether it runs or not. Raises `HOST_REFUSED`."""
+        """Let the kubelet start with new settings or a new certificate, whether it runs or not. Raises `HostRefused`."""
         if self._host.units is not None:
             self._host.units.reload()
             self._host.units.restart(KUBELET)

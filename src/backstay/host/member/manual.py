@@ -24,7 +24,7 @@ class ManualMember(UnmanagedMember):
     def stop(self) -> None:
         wait_until(lambda: not self._may_be_ending(), self.clock, timeout=_ENDING_SECONDS)
         if pids := [process.pid for process in self.processes()]:
-            raise errors.DIRECTORY_IN_USE.error(
+            raise errors.DirectoryInUse(
                 "etcd still runs, so its data was not replaced",
                 where=self.data_directories[-1],
                 why="it was started by hand, and backstay ends no process that it could not start again",

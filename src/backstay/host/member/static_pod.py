@@ -69,7 +69,7 @@ class StaticPodMember(HostMember):
         return (*of_kubelet, *runtime_obstacles(check_images(self.host, [manifest])))
 
     def stop(self) -> None:
-        """Raises `MANIFEST_LOST`."""
+        """Raises `ManifestLost`."""
         parked = self._parked_manifest
         if not file_status.exists(parked.parent):
             with translated(parked.parent):
@@ -84,18 +84,18 @@ class StaticPodMember(HostMember):
         if file_status.exists(self.manifest):
             move(self.manifest, parked)
         elif not file_status.exists(parked):
-            raise errors.MANIFEST_LOST.error(f"the manifest of {self.program} is missing", where=str(self.manifest))
+            raise errors.ManifestLost(f"the manifest of {self.program} is missing", where=str(self.manifest))
         self.kubelet.note_change()
 
     def terminate(self) -> bool:
         return self._terminate_old_pod(self.processes())
 
     def start(self) -> None:
-        """Raises `MANIFEST_LOST`."""
+        """Raises `ManifestLost`."""
         parked = self._parked_manifest
         if not file_status.exists(parked):
             if not file_status.exists(self.manifest):
-                raise errors.MANIFEST_LOST.error(f"the manifest of {self.program} is missing", where=str(parked))
+                raise errors.ManifestLost(f"the manifest of {self.program} is missing", where=str(parked))
         elif not file_status.exists(self.manifest):
             move(parked, self.manifest)
         elif is_without_probes(self.manifest):
@@ -234,7 +234,7 @@ class StaticPodMember(HostMember):
         )
 
     def _two_manifests(self) -> errors.BackstayError:
-        return errors.MANIFEST_LOST.error(
+        return errors.ManifestLost(
             f"there are two manifests of {self.program}",
             where=f"{self.manifest}, {self._parked_manifest}",
             why=f"the recovery had moved the manifest to {self._parked_manifest}; after that, somebody created {self.manifest}",

@@ -37,7 +37,7 @@ _USUAL_LOGS = {InstallationKind.K3S: "/var/log/k3s.log", InstallationKind.SYSTEM
 
 @dataclass(frozen=True, kw_only=True)
 class UnitMember(HostMember):
-    """The methods that call systemd raise `HOST_REFUSED` if it fails or does not run."""
+    """The methods that call systemd raise `HostRefused` if it fails or does not run."""
 
     unit: str
 
@@ -167,7 +167,7 @@ class UnitMember(HostMember):
     @property
     def _systemd(self) -> UnitControl:
         if self.host.units is None:
-            raise errors.HOST_REFUSED.error(
+            raise errors.HostRefused(
                 f"cannot start or stop {self.unit}",
                 why="systemd does not run on this host",
                 next_step="run the command on the host itself, not in a container",

@@ -15,7 +15,7 @@ _WHY = "neither the kubelet, systemd nor docker runs this etcd"
 
 @dataclass(frozen=True, kw_only=True)
 class UnmanagedMember(HostMember):
-    """It can be inspected, and its data can be exchanged. Stopping and starting raise `LAYOUT_UNSUPPORTED`."""
+    """It can be inspected, and its data can be exchanged. Stopping and starting raise `LayoutUnsupported`."""
 
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
         return (Obstacle(why=_WHY, remedy="stop and start etcd yourself"),)
@@ -40,4 +40,4 @@ class UnmanagedMember(HostMember):
 
 
 def _unsupported(verb: str) -> errors.BackstayError:
-    return errors.LAYOUT_UNSUPPORTED.error(f"cannot {verb} etcd", why=_WHY, next_step=f"{verb} etcd yourself")
+    return errors.LayoutUnsupported(f"cannot {verb} etcd", why=_WHY, next_step=f"{verb} etcd yourself")

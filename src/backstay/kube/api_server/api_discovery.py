@@ -51,9 +51,9 @@ class Served:
         return str((self._api.get("/version") or {}).get("gitVersion"))
 
     def require_cluster(self) -> None:
-        """Raise `USAGE` if the server is that of `kube shell`. Compared with itself, a backup would lack nothing."""
+        """Raise `Usage` if the server is that of `kube shell`. Compared with itself, a backup would lack nothing."""
         if self._git_version.endswith(SHELL_BUILD):
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "this kubeconfig leads to the backup of a `kube shell`, and not to a cluster",
                 where=f"context {self._api.access.context}",
                 next_step="leave that shell with Ctrl-D and repeat the command, or add --kubeconfig with the file of your cluster",

@@ -68,7 +68,7 @@ class Answer(NamedTuple):
 
 
 class ApiServer(Closing):
-    """An API server. All methods may be called from several threads, and raise `API_UNREACHABLE` and `API_FORBIDDEN`."""
+    """An API server. All methods may be called from several threads, and raise `ApiUnreachable` and `ApiForbidden`."""
 
     seconds = 70.0
     """How long an answer may take. The API server itself ends a request after a minute."""
@@ -112,7 +112,7 @@ class ApiServer(Closing):
             except HTTP_FAILURES as problem:
                 is_too_late = isinstance(problem, TimeoutError) and not self.repeats_after_timeout
                 if tries >= _TRIES or is_too_late or isinstance(problem, ssl.SSLCertVerificationError):
-                    raise errors.API_UNREACHABLE.error(
+                    raise errors.ApiUnreachable(
                         "the connection to the API server failed",
                         where=f"{self.access.server}, context {self.access.context}",
                         why=str(problem) or type(problem).__name__,
@@ -120,7 +120,7 @@ class ApiServer(Closing):
                 wait = pause
             except ValueError:
                 # The message quotes the header that cannot be sent, which contains the token.
-                raise errors.API_FORBIDDEN.error(
+                raise errors.ApiForbidden(
                     "the token cannot be sent: it has a line break or other control characters",
                     where=f"context {self.access.context}",
                     next_step="correct the token that the kubeconfig, or its login program, gives for this context",
@@ -129,7 +129,7 @@ class ApiServer(Closing):
                 if answer.status == 401 and tries < _TRIES and self._login.renew(number):
                     continue
                 if answer.status == 401:
-                    raise errors.API_FORBIDDEN.error(
+                    raise errors.ApiForbidden(
                         "the API server does not accept the credentials",
                         where=f"context {self.access.context}",
                         next_step="log in to the cluster again, or renew the credentials of this context in the kubeconfig",
@@ -163,12 +163,12 @@ class ApiServer(Closing):
                 return found
 
     def require(self, answer: Answer, method: str, path: str) -> JsonObject:
-        """The body of a successful answer. For a failure, raises `API_FORBIDDEN` or `TypeUnavailable` with the server's message."""
+        """The body of a successful answer. For a failure, raises `ApiForbidden` or `TypeUnavailable` with the server's message."""
         if answer.is_success:
             return answer.body
         where = f"{method} {path}"
         if answer.status == 403:
-            raise errors.API_FORBIDDEN.error("the API server refuses a request", where=where, why=answer.message)
+            raise errors.ApiForbidden("the API server refuses a request", where=where, why=answer.message)
         raise TypeUnavailable("the API server cannot answer a request", where=where, why=answer.message)
 
     def close(self) -> None:

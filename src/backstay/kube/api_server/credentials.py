@@ -34,7 +34,7 @@ class Login:
         self._context: ssl.SSLContext | None = None
 
     def now(self) -> tuple[int, str, ssl.SSLContext | None]:
-        """The present credentials and their number, which `renew` takes. Raises `API_FORBIDDEN` if a plugin fails."""
+        """The present credentials and their number, which `renew` takes. Raises `ApiForbidden` if a plugin fails."""
         with self._lock:
             if not self._age:
                 self._log_in()
@@ -68,7 +68,7 @@ def _token_in(file: str) -> str:
     try:
         return read_small(file).decode("utf-8", "replace").strip()
     except OSError as problem:
-        raise errors.API_FORBIDDEN.error(
+        raise errors.ApiForbidden(
             "the token file of the kubeconfig cannot be read",
             where=file,
             why=problem.strerror or "",
@@ -84,7 +84,7 @@ def _tls(access: Access, certificate: str, key: str) -> ssl.SSLContext:
             with _as_file(f"{certificate}\n{key}\n") as file:
                 context.load_cert_chain(file, password=lambda: "")  # without `password`, OpenSSL asks on the terminal
     except (ssl.SSLError, ValueError) as problem:
-        raise errors.API_UNREACHABLE.error(
+        raise errors.ApiUnreachable(
             "a certificate or key of the kubeconfig cannot be used",
             where=f"context {access.context}",
             why=str(problem),
@@ -136,7 +136,7 @@ def _ask(plugin: Plugin, environment: Mapping[str, str]) -> Mapping[str, object]
         if not isinstance(status, dict):
             raise ValueError("it printed no status")
     except (OSError, subprocess.SubprocessError, ValueError, KeyError, TypeError) as problem:
-        raise errors.API_FORBIDDEN.error(
+        raise errors.ApiForbidden(
             f"the login program {plugin.command!r} of the kubeconfig failed",
             why=_reason(problem),
             next_step=plugin.hint

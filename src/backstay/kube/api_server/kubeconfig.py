@@ -70,7 +70,7 @@ class Access:
 def read_access(
     environment: Mapping[str, str], *, file: Path | None = None, context: str = "", root: Path | None = None
 ) -> Access:
-    """The server and the credentials of `context`, or of the current context if `context` is empty. Raises `API_UNREACHABLE`.
+    """The server and the credentials of `context`, or of the current context if `context` is empty. Raises `ApiUnreachable`.
 
     `root` is that of the host whose admin.conf may be used.
     """
@@ -138,7 +138,7 @@ def _usual_files(environment: Mapping[str, str], root: Path | None) -> list[Path
         return [own]
     if root is not None and os.path.isfile(root / _KUBEADM):
         return [root / _KUBEADM]
-    raise errors.API_UNREACHABLE.error(f"there is no kubeconfig: {own} does not exist")
+    raise errors.ApiUnreachable(f"there is no kubeconfig: {own} does not exist")
 
 
 def _read(file: Path) -> dict[str, Any]:
@@ -251,9 +251,9 @@ def _malformed(what: str, file: Path, *, why: str) -> errors.BackstayError:
     next_step = (
         "check the file and its permissions (only root may read admin.conf), or name another one with --kubeconfig"
     )
-    return errors.CONFIGURATION_INVALID.error(what, where=str(file), why=why, next_step=next_step)
+    return errors.ConfigurationInvalid(what, where=str(file), why=why, next_step=next_step)
 
 
 def _unusable(what: str, files: list[Path], *, why: str = "", next_step: str = "") -> errors.BackstayError:
     where = ", ".join(str(file) for file in files)
-    return errors.API_UNREACHABLE.error(what, where=where, why=why, next_step=next_step)
+    return errors.ApiUnreachable(what, where=where, why=why, next_step=next_step)

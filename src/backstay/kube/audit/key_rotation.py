@@ -40,10 +40,10 @@ def encryption_remedy(
     """A configuration that encrypts `resources` (`secrets`, `widgets.example.com`) with a new key of `provider`, and its steps.
 
     `present` is the API server's present configuration, which the caller has checked with `read_configuration`. Its resources stay
-    encrypted, and its keys stay, so that old values can be read. Raises `USAGE` if `provider` is not one of `PROVIDERS`.
+    encrypted, and its keys stay, so that old values can be read. Raises `Usage` if `provider` is not one of `PROVIDERS`.
     """
     if provider not in PROVIDERS:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{provider!r} is not an encryption provider", next_step=f"choose one of {', '.join(PROVIDERS)}"
         )
     key = {"name": f"key-{now:%Y%m%d%H%M%S}", "secret": base64.b64encode(random_bytes(_KEY_BYTES)).decode()}

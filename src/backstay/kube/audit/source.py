@@ -41,13 +41,13 @@ def audited(
 
 
 def refuse_lost_keys(objects: Objects, decryption: Decryption) -> None:
-    """Raise `ENCRYPTION_KEYS_LOST` if the API server could not read every stored value with this configuration."""
+    """Raise `EncryptionKeysLost` if the API server could not read every stored value with this configuration."""
     lost = Tallies()
     for group in check_source(objects.source, decryption, objects.layout.prefixes, at=objects.settings.at).unreadable:
         for identity in filter(None, map(objects.layout.identify, group.etcd_keys)):
             lost.add(group.label, str(identity))
     if lost.by_subject:
-        raise errors.ENCRYPTION_KEYS_LOST.error(
+        raise errors.EncryptionKeysLost(
             "the new EncryptionConfiguration would lack the encryption keys of some stored objects",
             why="; ".join(f"{label}: {tally.count} ({tally})" for label, tally in lost.by_subject.items()),
         )

@@ -46,12 +46,12 @@ def read_configuration(
     """The providers in `text`.
 
     `where` names the file in errors. `local` has KMS keys that the user provides. For all other KMS keys, `connect` connects to the
-    KMS plugins. Raises `ENCRYPTION_CONFIG_INVALID`.
+    KMS plugins. Raises `EncryptionConfigInvalid`.
     """
     try:
         document = read_document(text)
     except Mistake as problem:
-        raise errors.ENCRYPTION_CONFIG_INVALID.error(
+        raise errors.EncryptionConfigInvalid(
             "the encryption configuration is not valid YAML",
             where=f"{where}:{problem.line}",
             why=problem.why,
@@ -206,7 +206,7 @@ class _Reader:
 
     def _refuse(self, why: str, where: str, next_step: str = "") -> NoReturn:
         position = f"{self._where}:{self._document.line(where)}"
-        raise errors.ENCRYPTION_CONFIG_INVALID.error(
+        raise errors.EncryptionConfigInvalid(
             "the encryption configuration cannot be used",
             where=f"{position}, {where}" if where else position,
             why=why,

@@ -49,7 +49,7 @@ class Wrapped(NamedTuple):
 
 
 Unwrap = Callable[[Wrapped], bytes]
-"""Unwraps a key or seed. Raises `KMS_PLUGIN_FAILED`."""
+"""Unwraps a key or seed. Raises `KmsPluginFailed`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,12 +134,12 @@ class KmsProvider:
         return plain if plain is not None else self._refused()
 
     def unwrapped(self, wrapped: Wrapped) -> bytes:
-        """The key or seed inside `wrapped`. Raises `KMS_KEY_MISSING`, `KMS_PLUGIN_FAILED`."""
+        """The key or seed inside `wrapped`. Raises `KmsKeyMissing`, `KmsPluginFailed`."""
         secret = self._known.get(wrapped) or self._local.find(wrapped)
         if secret is None:
             if self._unwrap is None:
                 named = f" {wrapped.key_id!r}" if wrapped.key_id else ""
-                raise errors.KMS_KEY_MISSING.error(
+                raise errors.KmsKeyMissing(
                     f"the value is encrypted with the key{named} of the KMS provider {self.name}, and backstay does "
                     "not have that key"
                 )
@@ -209,19 +209,19 @@ def read_local_keys(text: str, where: str) -> LocalKeys:
 
     `keys` maps the id of a wrapping key to its 32 bytes in base64 (AES-256-GCM, nonce first, as in plugins with a local key).
     `unwrapped` maps a wrapped key or seed to the plain one, both in base64, for keys that a cloud service has unwrapped. Raises
-    `ENCRYPTION_CONFIG_INVALID`.
+    `EncryptionConfigInvalid`.
     """
     try:
         document = plain(read_document(text).value)
     except Mistake as problem:
-        raise errors.ENCRYPTION_CONFIG_INVALID.error(
+        raise errors.EncryptionConfigInvalid(
             "the file of --kms-keys is not valid YAML",
             where=f"{where}:{problem.line}",
             why=problem.why,
             next_step=problem.next_step,
         ) from problem
     if not isinstance(document, dict):
-        raise errors.ENCRYPTION_CONFIG_INVALID.error(
+        raise errors.EncryptionConfigInvalid(
             "the file of --kms-keys must have the field `keys` or the field `unwrapped`",
             where=where,
             next_step="write `keys:`, and below it a line for each key: KEY_ID: KEY_IN_BASE64",
@@ -238,7 +238,7 @@ def _mapping(value: Any, where: str) -> dict[Any, Any]:
     if value is None:
         return {}
     if not isinstance(value, dict):
-        raise errors.ENCRYPTION_CONFIG_INVALID.error(
+        raise errors.EncryptionConfigInvalid(
             "`keys` and `unwrapped` in the file of --kms-keys must be mappings",
             where=where,
             next_step="write `keys:`, and below it a line for each key: KEY_ID: KEY_IN_BASE64",
@@ -250,7 +250,7 @@ def _secret(value: Any, where: str) -> bytes:
     try:
         return base64.b64decode(str(value).replace("\r", "").replace("\n", ""), validate=True)
     except (binascii.Error, ValueError) as problem:
-        raise errors.ENCRYPTION_CONFIG_INVALID.error(
+        raise errors.EncryptionConfigInvalid(
             "a key in the file of --kms-keys is not base64",
             where=where,
             next_step="encode each key with the command `base64`",

@@ -36,11 +36,11 @@ class KmsCipher:
 
     @cached_property
     def key_id(self) -> str:
-        """The key that the plugin uses now. Raises `KMS_PLUGIN_FAILED`."""
+        """The key that the plugin uses now. Raises `KmsPluginFailed`."""
         return self.ask()
 
     def ask(self) -> str:
-        """Ask the plugin which key it uses. Raises `KMS_PLUGIN_FAILED` if it does not answer."""
+        """Ask the plugin which key it uses. Raises `KmsPluginFailed` if it does not answer."""
         return key_id_at(self._provider.endpoint, self._provider.timeout_seconds)
 
     def is_outdated(self, sealed: bytes) -> bool:

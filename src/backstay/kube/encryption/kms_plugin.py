@@ -27,7 +27,7 @@ def plugin_at(endpoint: str, version: str) -> Unwrap:
 
 
 def key_id_at(endpoint: str, timeout_seconds: float) -> str:
-    """The id of the key that the plugin uses now to wrap other keys. Raises `KMS_PLUGIN_FAILED`."""
+    """The id of the key that the plugin uses now to wrap other keys. Raises `KmsPluginFailed`."""
     key_id = b""
     for number, content in _fields(call(endpoint, "/v2.KeyManagementService/Status", b"", timeout_seconds), endpoint):
         if number == 3:
@@ -36,7 +36,7 @@ def key_id_at(endpoint: str, timeout_seconds: float) -> str:
 
 
 def wrap_at(endpoint: str, plain: bytes, timeout_seconds: float) -> Wrapped:
-    """Let the plugin wrap the key or seed `plain`. Raises `KMS_PLUGIN_FAILED`."""
+    """Let the plugin wrap the key or seed `plain`. Raises `KmsPluginFailed`."""
     request = protowire.bytes_field(1, plain) + protowire.bytes_field(2, _REQUEST_NAME)
     source, key_id, annotations = b"", b"", list[tuple[str, bytes]]()
     for number, content in _fields(
@@ -74,7 +74,7 @@ def _fields(response: bytes, endpoint: str) -> list[tuple[int, bytes]]:
     try:
         return [(number, value) for number, _, value in protowire.read_fields(response) if isinstance(value, bytes)]
     except FormatError as problem:
-        raise errors.KMS_PLUGIN_FAILED.error(
+        raise errors.KmsPluginFailed(
             "the answer of the key-management (KMS) plugin is malformed",
             where=endpoint,
             next_step="check that this socket belongs to a KMS plugin, and read the log of the plugin",

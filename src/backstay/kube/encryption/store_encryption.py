@@ -56,7 +56,7 @@ class _Ciphers:
     def first(self, provider: Provider) -> ValueCipher | None:
         """The cipher that seals for `provider`; None for `identity`.
 
-        Raises `ENCRYPTION_CONFIG_INVALID` if a store cannot seal with this provider.
+        Raises `EncryptionConfigInvalid` if a store cannot seal with this provider.
         """
         if isinstance(provider, IdentityProvider):
             return None
@@ -89,7 +89,7 @@ class _Ciphers:
         return self.all[label]
 
     def _refuse(self, why: str, next_step: str) -> NoReturn:
-        raise errors.ENCRYPTION_CONFIG_INVALID.error(
+        raise errors.EncryptionConfigInvalid(
             "the encryption configuration cannot be used for the data of `backstay serve`",
             where=self._where,
             why=why,
@@ -98,7 +98,7 @@ class _Ciphers:
 
 
 def read_sealing(text: str, where: str) -> Sealing:
-    """The keys of an EncryptionConfiguration. Raises `ENCRYPTION_CONFIG_INVALID`, and `KMS_PLUGIN_FAILED`."""
+    """The keys of an EncryptionConfiguration. Raises `EncryptionConfigInvalid`, and `KmsPluginFailed`."""
     decryption = read_configuration(text, where, connect=plugin_at)
     ciphers = _Ciphers(where)
     writers = {name: ciphers.first(providers[0]) for name, providers in decryption.resources()}

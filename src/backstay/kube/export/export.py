@@ -53,7 +53,7 @@ class Ready(NamedTuple):
 class Export:
     """The objects that a user has to apply to restore the chosen objects. Iterate once; `left` is complete afterwards.
 
-    Iterating raises `PATCH_INVALID`, at the latest after the last object.
+    Iterating raises `PatchInvalid`, at the latest after the last object.
     """
 
     def __init__(

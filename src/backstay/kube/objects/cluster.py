@@ -157,7 +157,7 @@ class Objects(Closing):
             self.layout.use(self.resources)
 
     def find(self, text: str) -> Resource:
-        """The resource that a person's word stands for (`deploy`, `widgets.example.com`). Raises `RESOURCE_UNKNOWN`."""
+        """The resource that a person's word stands for (`deploy`, `widgets.example.com`). Raises `ResourceUnknown`."""
         found = self.layout.resources.find(text) or self.resources.find(text)
         if found is None:
             self.learn(self.undefined)
@@ -170,7 +170,7 @@ class Objects(Closing):
             near = difflib.get_close_matches(text.lower(), known, 1)
             step = f"did you mean {near[0]}?" if near else ""
             there = inventory(self.source.keys(Selection(), self.settings.at), self.layout).text()
-            raise errors.RESOURCE_UNKNOWN.error(f"the source has no resource type {text!r}", why=there, next_step=step)
+            raise errors.ResourceUnknown(f"the source has no resource type {text!r}", why=there, next_step=step)
         return found
 
     def _formerly_defined(self) -> tuple[Resource, ...]:
@@ -267,7 +267,7 @@ class Objects(Closing):
     def look_up(self, text: str) -> KubernetesObject:
         """The object with the key that a person typed, in one of the forms that people remember (`Layout.candidates`).
 
-        Raises `OBJECT_NOT_FOUND`, with the keys that were tried.
+        Raises `ObjectNotFound`, with the keys that were tried.
         """
         written = key_text(key_bytes(text))
         tried = []
@@ -281,7 +281,7 @@ class Objects(Closing):
                 found = self.read(key)
                 if found is not None:
                     return found
-        raise errors.OBJECT_NOT_FOUND.error(
+        raise errors.ObjectNotFound(
             f"the key {text} does not exist", why="backstay looked for " + ", ".join(key_text(key) for key in tried)
         )
 

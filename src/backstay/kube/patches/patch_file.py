@@ -71,7 +71,7 @@ class Patch:
 
 
 def read_patches(file: Path) -> Iterator[Patch]:
-    """The patches in a file. Raises `PATCH_INVALID`."""
+    """The patches in a file. Raises `PatchInvalid`."""
     budget = SizeBudget(LARGEST_EXPANSION, "the patches, with their aliases and files,")
     document, *later = islice(_read(file), 2)
     if later:

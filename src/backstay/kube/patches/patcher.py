@@ -45,11 +45,11 @@ class Patcher:
         return self._patched(identity, obj, patches, stored)
 
     def preview(self, identity: Identity, obj: JsonObject) -> JsonObject:
-        """A patched copy of the object; `obj` itself if no patch targets it. Raises `PATCH_INVALID`."""
+        """A patched copy of the object; `obj` itself if no patch targets it. Raises `PatchInvalid`."""
         return self._patched(identity, obj, self._targeting(identity, obj))
 
     def require_all_used(self) -> None:
-        """Raise `PATCH_INVALID` if `apply` has found no object for a patch."""
+        """Raise `PatchInvalid` if `apply` has found no object for a patch."""
         for patch in self._patches:
             if not self._fitting[patch]:
                 raise errors.PatchInvalid(

@@ -28,7 +28,7 @@ class Right(NamedTuple):
 
 
 def require_rights(api: ApiServer, plan: Plan) -> None:
-    """Raise `API_FORBIDDEN` if the user lacks rights. If the server cannot answer, the user counts as having the right."""
+    """Raise `ApiForbidden` if the user lacks rights. If the server cannot answer, the user counts as having the right."""
     needed: dict[Right, list[Right]] = {}
     for right in sorted(set(_needed(plan))):
         needed.setdefault(right._replace(namespace=""), []).append(right)
@@ -39,7 +39,7 @@ def require_rights(api: ApiServer, plan: Plan) -> None:
     if missing:
         named = ", ".join(map(str, missing[:_MOST_NAMED]))
         more = f" and {len(missing) - _MOST_NAMED} more" if len(missing) > _MOST_NAMED else ""
-        raise errors.API_FORBIDDEN.error(
+        raise errors.ApiForbidden(
             "you lack rights that this restore needs, so nothing was written",
             where=f"context {api.access.context}",
             why=f"you may not {named}{more}",

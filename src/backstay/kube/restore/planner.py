@@ -136,7 +136,7 @@ class Planner:
     def plan(self) -> Plan:
         """The steps for the chosen objects, for the objects that were deleted with them, and for what they all need.
 
-        Raises `PATCH_INVALID`.
+        Raises `PatchInvalid`.
         """
         chosen = list(choose(self._objects, self._wanted))
         self._access = WithheldAccess(chosen, self._wanted.revoked, self._named, self._living, self.context)

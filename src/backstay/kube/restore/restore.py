@@ -104,7 +104,7 @@ class Restore:
     def wait_for_namespaces(self) -> None:
         """Wait until the needed namespaces that are being deleted are gone, unless there is something to save in them.
 
-        Raises `NAMESPACE_ENDING`.
+        Raises `NamespaceEnding`.
         """
         if not self._ending_namespaces():
             return
@@ -117,7 +117,7 @@ class Restore:
     def plan(self, *, takes_all: bool = False) -> Plan:
         """The plan, for the cluster as it will be once the way is clear. With `takes_all`, it has what its next command would.
 
-        Raises `OTHER_CLUSTER`, `PATCH_INVALID`, and `API_FORBIDDEN` if the user may not read the objects.
+        Raises `OtherCluster`, `PatchInvalid`, and `ApiForbidden` if the user may not read the objects.
         """
         search = ObstacleSearch(
             self._api, self._served, self._living, self._wanted.excluded, is_other_cluster=self._is_other_cluster
@@ -201,7 +201,7 @@ class Restore:
             self._require_same_cluster()
         incomplete = why_incomplete(self._objects)
         if self._prunes and incomplete:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "--prune needs a complete backup of the whole cluster",
                 why=f"SOURCE is not one: {incomplete}",
                 next_step="restore without --prune, or choose another backup",
@@ -349,7 +349,7 @@ class Restore:
         stored, living = self._planner.stored(FIRST_NAMESPACE), self._living.read(FIRST_NAMESPACE)
         uids = [text(obj, "metadata", "uid") for obj in (stored.json if stored is not None else None, living)]
         if all(uids) and uids[0] != uids[1]:
-            raise errors.OTHER_CLUSTER.error(
+            raise errors.OtherCluster(
                 "the backup is not from the cluster of this kubeconfig context",
                 where=f"{self._api.access.server}, context {self._api.access.context}",
             )

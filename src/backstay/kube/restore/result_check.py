@@ -31,24 +31,24 @@ class ResultCheck:
     may_work_later: bool
 
     def require_success(self, plan: Plan) -> None:
-        """Raise `RESTORE_INCOMPLETE`, `RESTORE_REFUSED` or `RESTORE_CONFLICT` if objects are not as in the source.
+        """Raise `RestoreIncomplete`, `RestoreRefused` or `RestoreConflict` if objects are not as in the source.
 
         What a person has chosen to leave is no error, and neither is later work.
         """
         failed = sorted((step for step in plan.steps if step.problem), key=lambda step: step.cause is Cause.OTHER_STEP)
         if failed:
             may_work_later = self.may_work_later or any(step.cause in (Cause.OUTAGE, Cause.DELETION) for step in failed)
-            kind = errors.RESTORE_INCOMPLETE if may_work_later else errors.RESTORE_REFUSED
+            kind = errors.RestoreIncomplete if may_work_later else errors.RestoreRefused
             offered = {obstacle.reference for obstacle in plan.obstacles if obstacle.is_offered}
             remedies = (self._remedy(step) for step in failed[:_MOST_NAMED] if step.reference not in offered)
-            raise kind.error(
+            raise kind(
                 f"{counted(len(failed), 'object is', 'objects are')} not restored",
                 why=_reasons(failed),
                 next_step=_lines(next(filter(None, remedies), ""), by_replacing(plan)),
             )
         _require_no_conflicts(plan, self.remedies, self.offered, has_patches=self.has_patches)
         if altered := [step for step in plan.steps if step.lasting_differences]:
-            raise errors.RESTORE_CONFLICT.error(
+            raise errors.RestoreConflict(
                 f"{counted(len(altered), 'restored object differs', 'restored objects differ')} from the backup",
                 why="\n".join(
                     f"{_name(step)}: {', '.join(step.lasting_differences)}" for step in altered[:_MOST_NAMED]
@@ -58,7 +58,7 @@ class ResultCheck:
         self._require_nothing_added(plan)
 
     def remarks(self, plan: Plan) -> Iterator[errors.BackstayError]:
-        """The differences that are probably intended. A person reads them as remarks, and a program as `RESTORE_CONFLICT`."""
+        """The differences that are probably intended. A person reads them as remarks, and a program as `RestoreConflict`."""
         if bindings := plan.revoked_bindings:
             yield errors.RestoreConflict(
                 f"restored workloads are missing {counted(len(bindings), 'role binding')}, deleted before the incident",
@@ -150,7 +150,7 @@ def _require_no_conflicts(plan: Plan, remedies: Remedies, offered: frozenset[Ste
         option = fragment("--replace {}", remedies.argument(obstacle.identity))
         ways.append(f"first {obstacle.caution}; then add {option}")
     source = "patched backup" if all(step.is_patched for step in conflicts) else "backup"
-    raise errors.RESTORE_CONFLICT.error(
+    raise errors.RestoreConflict(
         f"existing objects differ from the {source}, and were not replaced ({len(conflicts)} in all)",
         why=_names(conflicts),
         next_step=_lines(*ways, by_replacing(plan)),

@@ -37,7 +37,7 @@ class StepPatches:
         )
 
     def apply(self, step: Step) -> None:
-        """From here on, the step is about the patched object. Raises `PATCH_INVALID`."""
+        """From here on, the step is about the patched object. Raises `PatchInvalid`."""
         try:
             self._apply_patches(step)
         except errors.PatchInvalid:

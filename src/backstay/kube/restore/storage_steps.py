@@ -93,7 +93,7 @@ class StorageSteps:
             step.adaptation = "it keeps the policy Retain, because the policy of the backup could delete its data"
 
     def require_retention(self, step: Step) -> None:
-        """Raise `PATCH_INVALID` if a patch undoes `keep_retained`."""
+        """Raise `PatchInvalid` if a patch undoes `keep_retained`."""
         if step.is_patched and self._would_end_retention(step):
             raise errors.PatchInvalid(
                 f"a patch takes the policy Retain from {name_of(step.identity)}",

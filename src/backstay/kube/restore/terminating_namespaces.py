@@ -41,7 +41,7 @@ def wait_until_gone(
     pause: Callable[[float], None] = time.sleep,
     now: Callable[[], float] = time.monotonic,
 ) -> None:
-    """Return when the namespace is gone or new. Raises `NAMESPACE_ENDING` if its conditions stay the same for `wait_seconds`."""
+    """Return when the namespace is gone or new. Raises `NamespaceEnding` if its conditions stay the same for `wait_seconds`."""
     moved, before = now(), None
     while is_terminating(namespace := api.get(f"/api/v1/namespaces/{name}")):
         conditions = [
@@ -58,7 +58,7 @@ def wait_until_gone(
 
 def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors.BackstayError:
     if (backend := failed_backend(api, said)) is not None:
-        return errors.NAMESPACE_ENDING.error(
+        return errors.NamespaceEnding(
             f"the namespace {name} is still being deleted, because {backend.title} does not answer",
             why=said,
             next_step=backend_remedy(api, backend),
@@ -68,7 +68,7 @@ def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors
         with suppress(TypeUnavailable):
             held |= _held(api, served, plural, group, name)
     if not held:
-        return errors.NAMESPACE_ENDING.error(
+        return errors.NamespaceEnding(
             f"the namespace {name} is still being deleted",
             why=said,
             next_step="find out what the deletion waits for with "
@@ -77,7 +77,7 @@ def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors
         )
     objects = [f"{object_name} ({finalizers})" for object_name, finalizers in held.items()]
     more = f" and {len(held) - _MOST_NAMED} more" if len(held) > _MOST_NAMED else ""
-    return errors.NAMESPACE_ENDING.error(
+    return errors.NamespaceEnding(
         f"the namespace {name} is still being deleted",
         why=f"finalizers keep these objects: {', '.join(objects[:_MOST_NAMED])}{more}",
     )

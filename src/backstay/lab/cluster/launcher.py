@@ -47,7 +47,7 @@ def find_supervisor(lab_dir: LabDirectory) -> Supervisor | None:
 
 
 def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool, is_isolated: bool = True) -> Supervisor:
-    """Start the supervisor and join its namespaces. Raises `LAB_FAILED`.
+    """Start the supervisor and join its namespaces. Raises `LabFailed`.
 
     If `is_owned`, the supervisor ends with this process. Unless `is_isolated`, it stays in the namespaces of this process.
     """
@@ -71,14 +71,14 @@ def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool, is_isolated: bool
     wait_for(lambda: find_supervisor(lab_dir) is not None or process.poll() is not None, START_SECONDS)
     found = find_supervisor(lab_dir)
     if found is None:
-        raise errors.LAB_FAILED.error(
+        raise errors.LabFailed(
             "the process that runs the lab's servers does not start",
             where=str(lab_dir.behind / "supervisor.log"),
             why=_tail(lab_dir.behind / "supervisor.log"),
         )
     if found.room and not linux_namespaces.enter(found.pid, found.room):
         stop_supervisor(lab_dir)
-        raise errors.LAB_FAILED.error(
+        raise errors.LabFailed(
             "this command cannot enter the network namespace of the lab", where=str(lab_dir.directory)
         )
     return found

@@ -24,14 +24,14 @@ def open_socket(environment: Mapping[str, str]) -> socket.socket:
 
 
 def claim_socket(environment: Mapping[str, str]) -> socket.socket | None:
-    """The inherited socket, for this process alone; None outside a lab's shell. Raises `LISTENING_FAILED`."""
+    """The inherited socket, for this process alone; None outside a lab's shell. Raises `ListeningFailed`."""
     inherited = _inherited(environment)
     if inherited is None:
         return None
     try:
         fcntl.lockf(inherited, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError as problem:
-        raise errors.LISTENING_FAILED.error(
+        raise errors.ListeningFailed(
             "another console runs in this shell of the lab",
             next_step="end it, or open a second shell with `backstay lab resume` in another terminal",
         ) from problem

@@ -40,7 +40,7 @@ def enable(directory: str) -> None:
             host, port = arguments
             if is_own(host, port, ports, directory):
                 return
-            raise errors.ENDPOINT_UNREACHABLE.error(
+            raise errors.EndpointUnreachable(
                 refusal(host, port),
                 next_step="use the address of the lab's own etcd. To print it: "
                 "grep listen-client etc/kubernetes/manifests/etcd.yaml",

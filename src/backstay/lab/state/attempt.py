@@ -80,7 +80,7 @@ class Attempt:
 
 
 def read_attempt(lab_dir: LabDirectory) -> Attempt | None:
-    """The attempt at a lab; None if there is none. Raises `LAB_FAILED` if another release wrote it in another format."""
+    """The attempt at a lab; None if there is none. Raises `LabFailed` if another release wrote it in another format."""
     try:
         stored: dict[str, Any] = json.loads((lab_dir.behind / FILE).read_bytes())
     except FileNotFoundError:
@@ -138,7 +138,7 @@ def now() -> float:
 
 def _unreadable(lab_dir: LabDirectory, why: str) -> errors.BackstayError:
     name = lab_dir.directory.name
-    return errors.LAB_FAILED.error(
+    return errors.LabFailed(
         f"the state of {name} cannot be read",
         where=str(lab_dir.behind / FILE),
         why=why,

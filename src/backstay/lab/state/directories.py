@@ -75,7 +75,7 @@ class LabsDirectory:
 
     @contextlib.contextmanager
     def held(self) -> Iterator[None]:
-        """Keep other commands from starting or stopping labs during this block. Raises `LAB_BUSY`."""
+        """Keep other commands from starting or stopping labs during this block. Raises `LabBusy`."""
         with translated(self.directory):
             self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             descriptor = os.open(self.directory / ".lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -83,7 +83,7 @@ class LabsDirectory:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             yield
         except BlockingIOError as problem:
-            raise errors.LAB_BUSY.error("another terminal is starting or stopping a lab") from problem
+            raise errors.LabBusy("another terminal is starting or stopping a lab") from problem
         finally:
             os.close(descriptor)
 

@@ -39,7 +39,7 @@ def replaces_served_data(facts: RecoverFacts) -> bool:
 
 
 def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]) -> None:
-    """Raise `CLUSTER_HEALTHY`, `MEMBERS_RUNNING`, `DIRECTORY_OUTDONE`, `HOST_BOUND` or `MEMBERS_UNACCOUNTED`, unless all agree."""
+    """Raise `ClusterHealthy`, `MembersRunning`, `DirectoryOutdone`, `HostBound` or `MembersUnaccounted`, unless all agree."""
     _refuse_unknown(facts, gone)
     strangers = [member for member in facts.running if member.serves and not _is_in_own_cluster(facts, member)]
     if cluster_name != facts.cluster_name or any(stranger.name not in gone for stranger in strangers):
@@ -56,7 +56,7 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
 
 
 def refuse_living_majority(facts: RecoverFacts) -> None:
-    """Raise `CLUSTER_HEALTHY` while other members serve: then this host can join them, unless they have never had a key."""
+    """Raise `ClusterHealthy` while other members serve: then this host can join them, unless they have never had a key."""
     serving = [member for member in facts.running if member.serves]
     if not serving:
         return
@@ -69,7 +69,7 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
         "repeat your command here, with the option of each host"
     )
     if newest == FIRST_REVISION < facts.source.revision:
-        raise errors.CLUSTER_HEALTHY.error(
+        raise errors.ClusterHealthy(
             f"etcd runs again on {', '.join(names)}, but with less data than you want to recover",
             where=url,
             why="etcd there has never had a key: the disks of these hosts were emptied, and etcd then created a new cluster",
@@ -91,7 +91,7 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
             ". (3) If you want the older data but cannot run commands on the other hosts, add "
             f"`{fragment('--cluster-name {}', facts.cluster_name)}` to your command. That removes those hosts from the cluster"
         )
-    raise errors.CLUSTER_HEALTHY.error(
+    raise errors.ClusterHealthy(
         f"backstay does not create a new cluster, because the cluster still works on {', '.join(names)}",
         where=url,
         why=why,
@@ -109,7 +109,7 @@ def _is_in_own_cluster(facts: RecoverFacts, other: MemberState) -> bool:
 def _refuse_running(facts: RecoverFacts) -> None:
     if facts.running:
         names = ", ".join(member.name for member in facts.running)
-        raise errors.MEMBERS_RUNNING.error(
+        raise errors.MembersRunning(
             f"members of the old cluster still run: {names}",
             where=join_url_of(facts.running[0]),
             next_step=f"{_all_hosts_first(facts)}run `{_vote_here(facts)}` on each host that has lost its data, and only then on "
@@ -124,7 +124,7 @@ def _refuse_running(facts: RecoverFacts) -> None:
 def _refuse_unknown(facts: RecoverFacts, gone: tuple[str, ...]) -> None:
     names = [name_of(member) for member in facts.old.others]
     if unknown := [name for name in gone if name not in names]:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the cluster has no other member with the name `{unknown[0]}`",
             where="--gone",
             why=f"the names of the other members are: {', '.join(names) or 'none'}",
@@ -145,7 +145,7 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
             "`backstay recover --stand-by` was run on this host without --for, so this host needs a --seen option from "
             "every other host"
         )
-    raise errors.MEMBERS_UNACCOUNTED.error(
+    raise errors.MembersUnaccounted(
         f"cannot create a new cluster, because etcd on {', '.join(missing)} could start again and continue the old cluster",
         where=facts.cluster_name,
         why="; ".join(reasons) or "then there would be two clusters with different data",
@@ -218,14 +218,14 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
         instead = f"{_all_hosts_first(facts)}create the new cluster on {other.name} instead. To do that, {_vote_for(other.name)}"
         if source.log is None and other.data is Data.WHOLE and has_log_of(state.members[0], other):
             instead = "this host has that data too: to recover it, leave out --from and --at"
-        return errors.DIRECTORY_OUTDONE.error(
+        return errors.DirectoryOutdone(
             f"the data on {other.name} is newer than the data that you want to recover",
             where=other.name,
             why=_why_newer(other, source),
             next_step=f"{instead}. If you really want the older data, confirm that with {confirm}",
         )
     if others := with_other_history(state, source):
-        return errors.DIRECTORY_OUTDONE.error(
+        return errors.DirectoryOutdone(
             f"the data to recover contradicts the data of {', '.join(member.name for member in others)}",
             where=facts.source.description,
             why="one of these copies is damaged, or its disk was emptied or restored, and backstay cannot find out which copy",

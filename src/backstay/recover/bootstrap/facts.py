@@ -275,7 +275,7 @@ def _ask_members(
 def _check_peer_settings(
     found: HostFacts, old: OldCluster, options: RecoverOptions, host: Host, clock: Clock
 ) -> tuple[str, ...]:
-    """Raise `START_PREVENTED` if the other hosts could not join this one. With --skip-preflight, return warnings instead."""
+    """Raise `StartPrevented` if the other hosts could not join this one. With --skip-preflight, return warnings instead."""
     joining = [PeerSettings(name=other.name) for other in old.joining if name_of(other) not in options.gone]
     founder = replace(read_peer_settings(found.etcd, host, options.new_files), urls=old.own.peer_urls)
     return refuse_unreachable(find_obstacles([founder], joining, clock.now()), skip=options.skip_preflight)
@@ -311,15 +311,15 @@ def _named(options: RecoverOptions, found: HostFacts) -> LocalSource:
 
 
 def refuse_in_use(found: HostFacts, host: Host, clock: Clock) -> None:
-    """Raise `DIRECTORY_IN_USE` while etcd runs on its data directory."""
+    """Raise `DirectoryInUse` while etcd runs on its data directory."""
     _refuse_running(found, host, clock, None)
 
 
 def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceChoice) -> None:
-    """Raise `CLUSTER_HEALTHY` if the etcd of this host serves. For a recovery from its own data."""
+    """Raise `ClusterHealthy` if the etcd of this host serves. For a recovery from its own data."""
     health = _health(found.etcd, found.data_directory, clock)
     if isinstance(health, Unknown):
-        raise errors.CLUSTER_HEALTHY.error(
+        raise errors.ClusterHealthy(
             f"it is unknown whether the cluster of `{found.cluster_name}` is healthy, so backstay has not stopped it",
             where=found.etcd.endpoint,
             why=_describe_health(health),
@@ -330,7 +330,7 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
     if health is None or (health.alarms and len(choice.facts.members) <= 1):
         return  # a recovery ends the alarm of a single member, if the guard allows it
     if refusal := refusal_of(health) or why_api_server_unready(found, host, clock):
-        raise errors.CLUSTER_HEALTHY.error(
+        raise errors.ClusterHealthy(
             f"there is nothing to recover: the cluster of `{found.cluster_name}` serves, but {refusal}",
             where=found.etcd.endpoint,
             why=choice.why_not_newest,
@@ -339,7 +339,7 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
     if choice.unread_storage is not None and not choice.is_named:
         raise choice.unread_storage.error(ETCD_SERVES)
     data = "this data already" if choice.is_named or choice.why_not_newest else "the newest data"
-    raise errors.CLUSTER_HEALTHY.error(
+    raise errors.ClusterHealthy(
         f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has {data}",
         where=found.etcd.endpoint,
         why="; but ".join(filter(None, (_describe_health(health), choice.why_not_newest))),
@@ -369,7 +369,7 @@ def _refuse_running(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
     if not healthy and not is_locked(database):
         return  # etcd has crashed again
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", found.cluster_name)
-    raise errors.DIRECTORY_IN_USE.error(
+    raise errors.DirectoryInUse(
         f"cannot recover from `{found.data_directory}` while etcd uses this directory",
         where=str(found.data_directory),
         why=healthy or "etcd runs, but is not healthy: it has no quorum, or is still starting",
@@ -437,7 +437,7 @@ def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[MemberS
 def look_again(facts: RecoverFacts, clock: Clock) -> RecoverFacts:
     """`facts` with the members that run now: an etcd may have started while somebody read the plan.
 
-    Raises `RECOVERY_OVERTAKEN` if the member of this host has got other data, because the plan and the guard have not seen that.
+    Raises `RecoveryOvertaken` if the member of this host has got other data, because the plan and the guard have not seen that.
     """
     if has_other_data(facts.data_directory, facts.stamp, was_empty=facts.choice.own_data is Data.NONE):
         raise data_has_changed(facts.cluster_name)
@@ -463,7 +463,7 @@ def _other_directories(data_directory: Path, host: Host) -> tuple[Path, ...]:
 
 
 def refuse_healthy(facts: RecoverFacts, cluster_name: str) -> None:
-    """Raise `CLUSTER_HEALTHY` if the cluster is healthy and the user has not typed its name."""
+    """Raise `ClusterHealthy` if the cluster is healthy and the user has not typed its name."""
     if not facts.is_healthy or cluster_name == facts.cluster_name:
         return
     typed = f"`{cluster_name}` is not the --name of the etcd on this host; " if cluster_name else ""
@@ -471,7 +471,7 @@ def refuse_healthy(facts: RecoverFacts, cluster_name: str) -> None:
     what = f"the cluster of `{facts.cluster_name}` {'still serves' if facts.has_alarm else 'is healthy'}"
     if facts.choice.own_data is Data.NONE or facts.old.was_emptied:
         what = f"etcd on `{facts.cluster_name}` serves a new cluster"
-    raise errors.CLUSTER_HEALTHY.error(
+    raise errors.ClusterHealthy(
         what,
         where=facts.etcd.endpoint,
         why=f"{typed}{facts.why_healthy}",

@@ -13,14 +13,14 @@ from backstay.verdict.state import FIRST_REVISION
 
 
 def refuse_later_writes(work: Work[RecoverPlan]) -> None:
-    """Raise `RECOVERY_OVERTAKEN` if the member's old data is still in its place, and has got such writes. Changes nothing."""
+    """Raise `RecoveryOvertaken` if the member's old data is still in its place, and has got such writes. Changes nothing."""
     plan = work.plan
     if has_exchanged(work) or position_of(plan.own) == plan.old_position:
         return
     is_overtaken = _has_outgrown_restore(work) if plan.local.is_within(plan.own) else _has_unseen_data(plan)
     if not is_overtaken:
         return
-    raise errors.RECOVERY_OVERTAKEN.error(
+    raise errors.RecoveryOvertaken(
         "etcd's data has changed in the meantime, so it was not replaced",
         where=str(plan.data_directory),
         why="it has writes that the plan of this recovery has not shown",

@@ -80,7 +80,7 @@ def check(work: Work[RecoverPlan]) -> Result:
         raise _changed(plan, f"{size} bytes instead of {plan.snapshot_size}")
     disk = work.host.disk(plan.data_target)
     if work.built is None and disk is not None and disk.available < needed_bytes(plan.snapshot_size, plan.local):
-        raise errors.TARGET_FULL.error(
+        raise errors.TargetFull(
             f"the disk has too little free space for the restored data in `{plan.data_target}`",
             where=disk.mount_point,
             next_step="make room on this disk, but do not delete or move etcd's files",
@@ -193,7 +193,7 @@ def _is_fixed(local: LocalSource, plan: RecoverPlan) -> bool:
 
 
 def _missing(plan: RecoverPlan) -> errors.BackstayError:
-    return errors.SOURCE_NOT_FOUND.error(
+    return errors.SourceNotFound(
         f"somebody has deleted or moved `{plan.snapshot}`, the data to recover from",
         where=str(plan.snapshot),
         next_step="copy the data back to this path",
@@ -202,4 +202,4 @@ def _missing(plan: RecoverPlan) -> errors.BackstayError:
 
 def _changed(plan: RecoverPlan, why: str) -> errors.BackstayError:
     what = "the snapshot has changed since it was examined"
-    return errors.SOURCE_CHANGED.error(what, where=str(plan.snapshot), why=why)
+    return errors.SourceChanged(what, where=str(plan.snapshot), why=why)

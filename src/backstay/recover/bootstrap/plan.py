@@ -179,7 +179,7 @@ class RecoverPlan(new_host.InstallingPlan):
 def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, host_root: Path) -> RecoverPlan:
     """The plan; `began` is a time before the facts were gathered.
 
-    Raises `TARGET_FULL` when the disk has no room for a second store.
+    Raises `TargetFull` when the disk has no room for a second store.
     """
     identifier = began.strftime(ID_FORMAT)
     data_target, log_target, exchanges = target_directories(facts, identifier)
@@ -376,18 +376,18 @@ def needed_bytes(size: int, local: LocalSource) -> int:
 
 
 def _why_offline(facts: RecoverFacts, options: RecoverOptions) -> str:
-    """The reason why no real etcd can prove the directory before its use; "" if there is no such reason. Raises `TARGET_FULL`."""
+    """The reason why no real etcd can prove the directory before its use; "" if there is no such reason. Raises `TargetFull`."""
     needed = needed_bytes(facts.source.file_size, facts.choice.local)
     if facts.choice.unread is not None:
         needed += facts.choice.unread.spilled_bytes
     if facts.disk is not None and facts.disk.is_read_only:
-        raise errors.TARGET_UNWRITABLE.error(
+        raise errors.TargetUnwritable(
             f"`{facts.disk.mount_point}` is mounted read-only, so backstay cannot restore data there",
             where=str(facts.data_directory),
             next_step="look for disk errors with `dmesg`, mount the file system with write access, then run the same command again",
         )
     if facts.disk is not None and facts.disk.available < needed:
-        raise errors.TARGET_FULL.error(
+        raise errors.TargetFull(
             f"the disk of `{facts.data_directory}` has too little free space for the restored data",
             where=facts.disk.mount_point,
             why=f"{size_text(needed)} are needed, but only {size_text(facts.disk.available)} are free",

@@ -53,7 +53,7 @@ def prove(work: Work[RecoverPlan]) -> Result:
 def exchange(work: Work[RecoverPlan]) -> Result:
     """Exchange the data, unless another host of the old cluster answers: it came back, or has founded the cluster meanwhile.
 
-    Raises `MEMBERS_RUNNING` and `RECOVERY_OVERTAKEN`.
+    Raises `MembersRunning` and `RecoveryOvertaken`.
     """
     plan = work.plan
     work.progress.begin("asking the other hosts", None)
@@ -61,7 +61,7 @@ def exchange(work: Work[RecoverPlan]) -> Result:
     if url := first_answering(tuple(others), work.clock):
         name = others[url]
         vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", plan.cluster_name)
-        raise errors.MEMBERS_RUNNING.error(
+        raise errors.MembersRunning(
             f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
             where=url,
             why="if this host started etcd too, there would be two clusters with different data",

@@ -118,7 +118,7 @@ class Survivor:
 
 
 def parse(line: str) -> Survivor:
-    """Parse a line. Raises `USAGE`."""
+    """Parse a line. Raises `Usage`."""
     name, _, rest = line.strip().partition(" ")
     fields = dict(_WORD.findall(rest))
     try:
@@ -140,7 +140,7 @@ def parse(line: str) -> Survivor:
             lacks_preallocation=fields.get("reserve") == NONE,
         )
     except (KeyError, ValueError) as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{line}` is not a complete line from `backstay recover` on another host",
             where="--seen",
             why=f"the field {problem} is missing" if isinstance(problem, KeyError) else str(problem),

@@ -49,7 +49,7 @@ class Prediction:
 def prove_in_quarantine(work: Work[RecoverPlan], program: EtcdProgram, prediction: Prediction) -> RecoveryProof:
     """Start `program` on a copy of the restored directory and compare.
 
-    Raises `ETCD_DOES_NOT_START`, `RECOVERY_UNPROVEN`, and the errors of copying. The copy is always removed; if this process is
+    Raises `EtcdDoesNotStart`, `RecoveryUnproven`, and the errors of copying. The copy is always removed; if this process is
     killed, the next recovery removes it.
     """
     plan = work.plan
@@ -79,7 +79,7 @@ def quarantine_directory(plan: RecoverPlan) -> Path:
 def compare(
     options: ConnectionOptions, prediction: Prediction, clock: Clock, *, with_hash: bool = True
 ) -> RecoveryProof:
-    """Compare the answers of the server at `options` with `prediction`. Raises `RECOVERY_UNPROVEN` if they differ."""
+    """Compare the answers of the server at `options` with `prediction`. Raises `RecoveryUnproven` if they differ."""
     try:
         with Client(options, clock=clock) as client:
             compared = (ask if with_hash else ask_counts)(client, prediction.result, prediction.resources)
@@ -87,7 +87,7 @@ def compare(
         return RecoveryProof((), (f"the server needs a user, so its content was not compared: {problem}",))
     differing = [answer for answer in compared if not answer.agrees]
     if differing:
-        raise errors.RECOVERY_UNPROVEN.error(
+        raise errors.RecoveryUnproven(
             "the data in etcd differs from the snapshot",
             where=str(options.endpoints[0]),
             why="; ".join(
@@ -98,7 +98,7 @@ def compare(
 
 
 def wait_until_serving(work: Work[HostPlan]) -> None:
-    """Wait until the real etcd answers a linearizable read. Raises `COMPONENT_STUCK`."""
+    """Wait until the real etcd answers a linearizable read. Raises `ComponentStuck`."""
     timeout = seconds_to_start(work.plan.data_directory, work.deadlines.etcd)
     options = client_options(work)
     options = replace(
@@ -117,7 +117,7 @@ def wait_until_serving(work: Work[HostPlan]) -> None:
                 return  # etcd confirms its quorum before it checks permissions
             except BackstayError as problem:
                 last_problem = str(problem)
-    raise errors.COMPONENT_STUCK.error(
+    raise errors.ComponentStuck(
         f"etcd did not answer within {timeout:.0f} s after its start",
         where=work.plan.client_url,
         why=last_problem,

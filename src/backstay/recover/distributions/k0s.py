@@ -57,7 +57,7 @@ _SECRET_NAME = re.compile("SECRET|PASSWORD|TOKEN|KEY", re.IGNORECASE)
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """The archive, with the files of this host and those of the backup that belong to the data. Raises `COMPANIONS_MISSING`."""
+    """The archive, with the files of this host and those of the backup that belong to the data. Raises `CompanionsMissing`."""
     controller = reset.discovery.k0s or USUAL_CONTROLLER
     target = reset.files.path(f"{STATE}/k0s_backup_{reset.id}.tar.gz")
     notes = reset.absent_encryption("/pki/")
@@ -124,14 +124,14 @@ def plan(reset: Reset) -> RestoreProcedure:
 def refuse_new_authorities(choice: SourceChoice, controller: K0sController, files: HostFiles) -> tuple[str, ...]:
     """For a recovery that exchanges only etcd's data, and does not use this host's log. Returns warnings.
 
-    Raises `LAYOUT_UNSUPPORTED` if k0s has replaced the keys that the backup has, because only the printed steps restore them.
+    Raises `LayoutUnsupported` if k0s has replaced the keys that the backup has, because only the printed steps restore them.
     """
     try:
         saved = _saved_authorities(choice.local.path, choice.companions())
     except errors.BackstayError as problem:
         return (f"it is unknown whether this host still has the certificate authorities of the backup: {problem.what}",)
     if _has_other_authorities(files, controller, saved):
-        raise errors.LAYOUT_UNSUPPORTED.error(
+        raise errors.LayoutUnsupported(
             "k0s has created new certificate authorities on this host, so it is not enough to restore etcd's data",
             where=f"{controller.data_dir}/pki",
             why="the workers and the tokens of the cluster need the authorities in the backup",

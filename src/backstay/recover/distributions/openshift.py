@@ -42,7 +42,7 @@ _PATCH = "oc patch etcd/cluster --type=merge -p {}"
 
 
 def plan(reset: Reset) -> RestoreProcedure:
-    """The folder, with the resources that belong to the data, or else those of this host. Raises `COMPANIONS_MISSING`.
+    """The folder, with the resources that belong to the data, or else those of this host. Raises `CompanionsMissing`.
 
     The resources have the keys with which the API server has encrypted the data, and OpenShift replaces these keys every week.
     """
@@ -109,14 +109,14 @@ def _resources(companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFil
 
 
 def _archive_beside(source: Path) -> Path | None:
-    """The archive that `cluster-backup.sh` has written together with a snapshot. Raises `COMPANIONS_MISSING` if it is damaged."""
+    """The archive that `cluster-backup.sh` has written together with a snapshot. Raises `CompanionsMissing` if it is damaged."""
     with contextlib.suppress(errors.SourceUnknown, OSError):  # a data directory is not a folder with a snapshot
         source = snapshot_of(source) if file_status.is_dir(source) else source
     named = _SNAPSHOT.fullmatch(source.name)
     if named is None or not file_status.exists(archive := source.with_name(f"static_kuberesources{named[1]}.tar.gz")):
         return None
     if not any(name.startswith(f"{_RESOURCES}/") for name in names_in(archive) or ()):
-        raise errors.COMPANIONS_MISSING.error(
+        raise errors.CompanionsMissing(
             "the tar file from OpenShift's cluster-backup.sh is damaged, or has no resources of static pods",
             where=str(archive),
             next_step="specify another backup. Or copy only the snapshot to another directory, and specify that copy: backstay "

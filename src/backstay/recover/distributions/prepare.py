@@ -84,7 +84,7 @@ def prepare(
     The snapshot has the record of this recovery. The distribution's restore keeps it, so every member of the new cluster shows that
     a person has chosen this data. If nobody types the commands, nothing counts as recovered.
 
-    Raises `COMPANIONS_MISSING`, and the errors of reading the source and of writing, such as `TARGET_EXISTS`.
+    Raises `CompanionsMissing`, and the errors of reading the source and of writing, such as `TargetExists`.
     """
     files = HostFiles(root)
     discovery = discover(root)
@@ -151,14 +151,14 @@ def prepare(
 
 
 def plan_join(distribution: Distribution, url: str, root: Path) -> JoinProcedure:
-    """How the host below `root` joins the cluster at `url`. Raises `LAYOUT_UNSUPPORTED`, `INSTALLATION_UNCLEAR`."""
+    """How the host below `root` joins the cluster at `url`. Raises `LayoutUnsupported`, `InstallationUnclear`."""
     files = HostFiles(root)
     discovery = discover(root)
     if distribution in (Distribution.K3S, Distribution.RKE2):
         return rancher.plan_join(distribution, url, files, _this_node(discovery, files).name)
     if distribution is Distribution.K0S and discovery.k0s is not None:
         return k0s.plan_join(discovery.k0s, url, files)
-    raise errors.LAYOUT_UNSUPPORTED.error(
+    raise errors.LayoutUnsupported(
         f"--join does not work with {distribution.title}",
         next_step="after a restore, members join by themselves; to replace one broken member, follow the distribution's manual",
     )

@@ -115,7 +115,7 @@ class Reset:
 
     def lacks(self, what: str, own_backup: str) -> BackstayError:
         """The error for a restore that cannot begin without `what`."""
-        return errors.COMPANIONS_MISSING.error(
+        return errors.CompanionsMissing(
             f"the restore of {self.distribution.title} needs {what}, and neither the backup nor this host has them",
             where=str(self.source),
             next_step=f"run the command on a control-plane host that still has {what}. Otherwise specify {own_backup}, or a "

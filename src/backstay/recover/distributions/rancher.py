@@ -233,7 +233,7 @@ def _in_yaml(value: str) -> str:
 
 
 def _with_lines(settings: Path, lines: tuple[str, ...]) -> str:
-    """The content of a configuration file with `lines` at its end. Raises `INSTALLATION_UNCLEAR` if that is not valid."""
+    """The content of a configuration file with `lines` at its end. Raises `InstallationUnclear` if that is not valid."""
     if not lines:
         return ""
     with translated(settings):
@@ -242,7 +242,7 @@ def _with_lines(settings: Path, lines: tuple[str, ...]) -> str:
     with contextlib.suppress(ValueError):
         if etcd_flags.of_yaml(content).keys() >= {line.partition(":")[0] for line in lines}:
             return content
-    raise errors.INSTALLATION_UNCLEAR.error(
+    raise errors.InstallationUnclear(
         "backstay cannot safely add lines to the configuration file of this server",
         where=str(settings),
         next_step=f"add {' and '.join(f'`{line}`' for line in lines)} to this file, then run the same command again",

@@ -41,7 +41,7 @@ manifest is gone.
 
 
 def require_restartable(members: Iterable[HostMember]) -> None:
-    """Raise `START_PREVENTED` if a component runs that might not start again."""
+    """Raise `StartPrevented` if a component runs that might not start again."""
     try:
         for member in members:
             member.require_restartable()
@@ -114,7 +114,7 @@ def start_api_server(work: Work[InstallingPlan], meanwhile: str = "") -> Result:
 def wait_for_api_server(
     port: int, address: str, clock: Clock, timeout: float, certificate: Path | None = None
 ) -> Result:
-    """Wait until the API server is ready. Raises `COMPONENT_STUCK`."""
+    """Wait until the API server is ready. Raises `ComponentStuck`."""
     status: int | None = None
     refusals = Refusals()
     for elapsed in poll(clock, timeout=timeout):
@@ -124,7 +124,7 @@ def wait_for_api_server(
         refusals.record(status, elapsed)
         if refusals.have_lasted:
             return {"notes": [f"/readyz answered {status}: the API server serves; a full check needs credentials"]}
-    raise errors.COMPONENT_STUCK.error(
+    raise errors.ComponentStuck(
         f"the API server was not ready within {timeout:.0f} s after its start",
         where=f"https://{address}:{port}/readyz",
         why=f"the API server answers with HTTP status {status}" if status else "nothing answers at this address",
@@ -268,7 +268,7 @@ def _api_server_serves(plan: HostPlan) -> bool:
 
 
 def _wait_settled(work: Work[HostPlan], members: Sequence[HostMember]) -> None:
-    """Wait until none of `members` has run for `SETTLED_SECONDS`. Raises `COMPONENT_STUCK`."""
+    """Wait until none of `members` has run for `SETTLED_SECONDS`. Raises `ComponentStuck`."""
 
     def has_returned() -> bool:
         return any(member.processes() for member in members)
@@ -278,6 +278,4 @@ def _wait_settled(work: Work[HostPlan], members: Sequence[HostMember]) -> None:
             return
         for member in members:
             member.wait_stopped(timeout=work.deadlines.stop)
-    raise errors.COMPONENT_STUCK.error(
-        "the control plane starts again and again, although its manifests were moved away"
-    )
+    raise errors.ComponentStuck("the control plane starts again and again, although its manifests were moved away")

@@ -36,7 +36,7 @@ _PREPARE = "run `sudo backstay recover --from FILE`, which prepares the recovery
 def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
     """Choose the etcd to recover. `named` is its data directory, if the user gave one.
 
-    Raises `HOST_REFUSED` if this user lacks permissions, `NO_ETCD_FOUND`, `INSTALLATION_UNCLEAR` and `LAYOUT_UNSUPPORTED`.
+    Raises `HostRefused` if this user lacks permissions, `NoEtcdFound`, `InstallationUnclear` and `LayoutUnsupported`.
     """
     if not discovery.is_standalone:
         _refuse_foreign(discovery)
@@ -61,7 +61,7 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
         and (installation.container or file_status.is_dir(installation.data_dir / "member"))
     ]
     if len(with_data) > 1:
-        raise errors.INSTALLATION_UNCLEAR.error(
+        raise errors.InstallationUnclear(
             f"this host has {len(with_data)} etcd data directories",
             where=", ".join(str(installation.data_dir) for installation in with_data),
             why="; ".join(f"{installation} keeps its data in {installation.data_dir}" for installation in with_data),
@@ -79,9 +79,9 @@ def can_replace_data(etcd: Installation) -> bool:
 
 
 def refuse_manual_member(etcd: Installation) -> None:
-    """For work on several members: raise `LAYOUT_UNSUPPORTED` if `etcd` was started by hand. They must start in a fixed order."""
+    """For work on several members: raise `LayoutUnsupported` if `etcd` was started by hand. They must start in a fixed order."""
     if etcd.kind is InstallationKind.MANUAL:
-        raise errors.LAYOUT_UNSUPPORTED.error(
+        raise errors.LayoutUnsupported(
             "an etcd that was started by hand can be recovered only as a single member",
             where=str(etcd.data_dir),
             next_step=advice(
@@ -128,13 +128,13 @@ def external_etcd(discovery: EtcdHost) -> Installation | None:
 
 
 def refuse_silent_mount(discovery: EtcdHost, host: Host, named: Path | None) -> None:
-    """Raise `INSTALLATION_UNCLEAR` if etcd's data is on a file system that does not answer. Any call there would hang."""
+    """Raise `InstallationUnclear` if etcd's data is on a file system that does not answer. Any call there would hang."""
     directories = (
         [named] if named else [path for etcd in discovery.found for path in (etcd.data_dir, etcd.wal_dir) if path]
     )
     for directory in directories:
         if is_below(directory, host.silent_mounts()):
-            raise errors.INSTALLATION_UNCLEAR.error(
+            raise errors.InstallationUnclear(
                 "the state of etcd's data is unknown, because its file system does not answer",
                 where=str(directory),
                 next_step="start the server of this file system, or repair the network to it: the data may be intact",
@@ -142,12 +142,12 @@ def refuse_silent_mount(discovery: EtcdHost, host: Host, named: Path | None) -> 
 
 
 def refuse_unwritable(directory: Path) -> None:
-    """Raise `HOST_REFUSED` if this user may not write in `directory`, or in the nearest parent that exists."""
+    """Raise `HostRefused` if this user may not write in `directory`, or in the nearest parent that exists."""
     existing = directory
     while not file_status.exists(existing) and existing != existing.parent:
         existing = existing.parent
     if not os.access(existing, os.W_OK | os.X_OK):
-        raise errors.HOST_REFUSED.error(
+        raise errors.HostRefused(
             "this user may not stop the control plane and move its files",
             where=str(existing),
             why=f"the user has no permission to write in {existing}",
@@ -159,7 +159,7 @@ def refuse_unmounted(etcd: Installation) -> None:
     """Raise an error if etcd keeps its data inside its container, where restored data would not reach it."""
     lost = _lost_with_container(etcd)
     if etcd.container and not can_replace_data(etcd):
-        raise errors.LAYOUT_UNSUPPORTED.error(
+        raise errors.LayoutUnsupported(
             f"cannot replace the data of the container {etcd.container}",
             where=str(etcd.found_in),
             why=etcd.stop_problem or "its data is not on a volume, and is deleted with the container",
@@ -171,7 +171,7 @@ def refuse_unmounted(etcd: Installation) -> None:
     if lost:
         flag = lost[0]
         path = etcd.flags[lost[0]]
-        raise errors.INSTALLATION_UNCLEAR.error(
+        raise errors.InstallationUnclear(
             f"etcd would not find the restored data, because the directory in --{flag} is not on a mounted volume",
             where=str(etcd.manifest),
             why=f"that directory ({path}) exists only inside the container, and is deleted with the container",
@@ -205,7 +205,7 @@ def _with_directory(own: list[Installation], named: Path) -> Installation:
         if candidate.data_dir is not None and candidate.data_dir.resolve() == named.resolve():
             return candidate
     known = ", ".join(str(installation.data_dir) for installation in own) or "none"
-    raise errors.INSTALLATION_UNCLEAR.error(
+    raise errors.InstallationUnclear(
         f"`{named}` is not a data directory of an etcd on this host",
         where="--data-dir",
         why=f"the data directories of etcd here are: {known}",
@@ -216,7 +216,7 @@ def _with_directory(own: list[Installation], named: Path) -> Installation:
 def _refuse_unreadable_manifests(discovery: EtcdHost) -> None:
     unreadable = [finding for finding in discovery.findings if finding.subject.startswith(f"{discovery.manifests}/")]
     if unreadable:
-        raise errors.INSTALLATION_UNCLEAR.error(
+        raise errors.InstallationUnclear(
             "a manifest of the control plane cannot be read",
             where=unreadable[0].subject,
             why=unreadable[0].evidence,
@@ -227,17 +227,17 @@ def _refuse_unreadable_manifests(discovery: EtcdHost) -> None:
 
 
 def _refuse_foreign(discovery: EtcdHost) -> None:
-    """Raise `LAYOUT_UNSUPPORTED` for the distributions that manage etcd themselves."""
+    """Raise `LayoutUnsupported` for the distributions that manage etcd themselves."""
     for installation in discovery.found:
         if installation.kind in _OWN_WAYS:
-            raise errors.LAYOUT_UNSUPPORTED.error(
+            raise errors.LayoutUnsupported(
                 f"on a host with {installation.kind.value}, backstay can only prepare a recovery",
                 where=str(installation.found_in),
                 why=_OWN_WAYS[installation.kind],
                 next_step=advice(_PREPARE),
             )
     if discovery.k0s is not None and discovery.k0s.has_etcd and (why := why_k0s_needs_steps(discovery)):
-        raise errors.LAYOUT_UNSUPPORTED.error(
+        raise errors.LayoutUnsupported(
             "on this controller of k0s, backstay can only prepare a recovery",
             where=discovery.k0s.data_dir,
             why=why,
@@ -248,7 +248,7 @@ def _refuse_foreign(discovery: EtcdHost) -> None:
         )
     openshift = discovery.manifests / OPENSHIFT_MANIFEST
     if file_status.exists(openshift):
-        raise errors.LAYOUT_UNSUPPORTED.error(
+        raise errors.LayoutUnsupported(
             "on a host with OpenShift, backstay can only prepare a recovery",
             where=str(openshift),
             why=_OWN_WAYS[InstallationKind.OPENSHIFT],
@@ -259,7 +259,7 @@ def _refuse_foreign(discovery: EtcdHost) -> None:
 def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
     kinds = {installation.kind for installation in discovery.found}
     if (external := external_etcd(discovery)) is not None:
-        return errors.NO_ETCD_FOUND.error(
+        return errors.NoEtcdFound(
             "etcd does not run on this host",
             where=str(external.found_in),
             why=f"the API server of this host uses the etcd at {', '.join(external.client_urls)}",
@@ -268,18 +268,16 @@ def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
             "host where etcd runs",
         )
     if discovery.has_dqlite:
-        return errors.NO_ETCD_FOUND.error(
-            "etcd does not run on this host", why=microk8s.WHY, next_step=microk8s.NEXT_STEP
-        )
+        return errors.NoEtcdFound("etcd does not run on this host", why=microk8s.WHY, next_step=microk8s.NEXT_STEP)
     if discovery.server is not None and not discovery.server.has_etcd:
-        return errors.NO_ETCD_FOUND.error(
+        return errors.NoEtcdFound(
             "this host does not use etcd",
             where=str(discovery.server.directory),
             why=f"{discovery.server.program} stores the Kubernetes objects in another database: {discovery.server.datastore}",
             next_step="restore that database from its own backup, with its own tools",
         )
     if kinds == {InstallationKind.SETTINGS_FILE}:
-        return errors.INSTALLATION_UNCLEAR.error(
+        return errors.InstallationUnclear(
             "cannot find out how etcd runs on this host",
             where=str(discovery.found[0].found_in),
             why="this host has the settings of an etcd, but no systemd unit and no container that runs it",
@@ -289,14 +287,14 @@ def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
         )
     if kinds:
         manifest = discovery.manifests / KUBEADM_MANIFEST
-        return errors.INSTALLATION_UNCLEAR.error(
+        return errors.InstallationUnclear(
             "cannot find out how etcd runs on this host",
             where=str(manifest),
             why=f"this host has {'; '.join(map(str, discovery.found))}, but neither the manifest nor the systemd unit of etcd",
             next_step=f"move etcd's manifest back to {manifest} (somebody may have moved it to a directory nearby), then run "
             "the same command again",
         )
-    return errors.NO_ETCD_FOUND.error(
+    return errors.NoEtcdFound(
         "no etcd was found on this host",
         details=f"looked for it in {', '.join(discovery.looked_at)}",
         next_step=advice(

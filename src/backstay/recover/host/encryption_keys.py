@@ -148,7 +148,7 @@ def unreadable_problem(unreadable: Sequence[str]) -> str:
 
 def unreadable_error(unreadable: Sequence[str]) -> errors.BackstayError:
     """The error if nobody accepts that these values stay unreadable."""
-    return errors.START_PREVENTED.error(
+    return errors.StartPrevented(
         "the API server could not read this data, so backstay has stopped nothing",
         why="\n".join(unreadable),
         next_step=advice(

@@ -125,8 +125,8 @@ def gather_host(
     runs. With `shall_start`, a host is refused if its control plane could not start again. `new_files` are the files that a new
     host is about to get. `credentials` take precedence over those of the installation.
 
-    Raises `HOST_REFUSED` if this user lacks permissions, `NO_ETCD_FOUND`, `INSTALLATION_UNCLEAR`, `LAYOUT_UNSUPPORTED`,
-    `START_PREVENTED`.
+    Raises `HostRefused` if this user lacks permissions, `NoEtcdFound`, `InstallationUnclear`, `LayoutUnsupported`,
+    `StartPrevented`.
     """
     files = new_files or files_of(host, stopped)
     discovery = discover(host.root, files=files, data_dir=data_dir)
@@ -294,7 +294,7 @@ def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tupl
         try:
             flags = dict(read_flags(files, files.host_path(Path(component.place)), API_SERVER))
         except (OSError, ValueError) as problem:
-            raise errors.INSTALLATION_UNCLEAR.error(
+            raise errors.InstallationUnclear(
                 "the API server's manifest cannot be read",
                 where=component.place,
                 why=str(problem),

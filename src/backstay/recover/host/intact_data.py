@@ -38,9 +38,9 @@ LOCKED = ("flocked by another process", "file already locked")
 
 
 def refuse_intact_data(etcd: Installation, host: Host) -> None:
-    """Raise `INSTALLATION_UNCLEAR` at the first sign."""
+    """Raise `InstallationUnclear` at the first sign."""
     for where, (why, remedy) in _signs(etcd, host):
-        raise errors.INSTALLATION_UNCLEAR.error(
+        raise errors.InstallationUnclear(
             "the state of etcd's data is unknown, because it may be intact and only out of etcd's reach",
             where=str(where),
             why=why,

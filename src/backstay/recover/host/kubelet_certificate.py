@@ -52,14 +52,14 @@ def can_renew(files: HostFiles, expired: ClientCertificate) -> bool:
 def renew(files: HostFiles, now: datetime, disk: Disk) -> None:
     """If the kubelet's certificate has expired, write a new one beside it and move the link, as the kubelet does.
 
-    The new one is valid from the same time as the old one, so it also works if the clock is wrong. Raises `REPAIR_REFUSED`.
+    The new one is valid from the same time as the old one, so it also works if the clock is wrong. Raises `RepairRefused`.
     """
     expired = expired_certificate(files, now)
     if expired is None:
         return
     issuer = _read_issuer(files)
     if issuer is None or not can_renew(files, expired):
-        raise errors.REPAIR_REFUSED.error("this host cannot sign a certificate for the kubelet", where=expired.path)
+        raise errors.RepairRefused("this host cannot sign a certificate for the kubelet", where=expired.path)
     (name,) = expired.certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     validity = generate.Validity(expired.certificate.not_valid_before_utc, now + _VALID)
     link = files.path(expired.path)

@@ -179,7 +179,7 @@ def earlier_lockout(host: Host, files: HostFiles, now: datetime) -> Lockout:
 
 def undecided_error(doubt: str) -> BackstayError:
     """Return the error for a plan whose question about the keys nobody has answered."""
-    return errors.SOURCE_UNCLEAR.error(
+    return errors.SourceUnclear(
         "the CA or the service account signing key differs from the backup, so you have to choose which to use",
         why=doubt,
         next_step="run the same command with `--pki restore` to restore the saved keys, so that the nodes and users of the saved "

@@ -114,7 +114,7 @@ def is_new(discovery: EtcdHost) -> bool:
 
 
 def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: Disk, now: datetime) -> FilesOfNewHost:
-    """Write the files for this host to the directory `FILES` in `scratch`. Raises `COMPANIONS_MISSING`, and errors of writing."""
+    """Write the files for this host to the directory `FILES` in `scratch`. Raises `CompanionsMissing`, and errors of writing."""
 
     def write(name: str, files: Sequence[CompanionFile], relocation: Relocation | None = None) -> FilesOfNewHost:
         write_companions(files, scratch / name, disk=disk, as_root=os.geteuid() == 0)
@@ -123,14 +123,14 @@ def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: 
     staged = write("saved", companions)
     found = discover(host.root, files=staged)
     if distribution := distribution_name(found):
-        raise errors.LAYOUT_UNSUPPORTED.error(
+        raise errors.LayoutUnsupported(
             f"the backup is of {distribution}, which backstay cannot install on a new host",
             next_step=f"add {fragment('--for {}', distribution)} on that host: backstay then prepares the restore with the "
             "keys and settings in the backup, and prints the commands",
         )
     etcd = found.chosen
     if etcd is None or etcd.data_dir is None:
-        raise errors.COMPANIONS_MISSING.error(
+        raise errors.CompanionsMissing(
             "this host has no control plane, and the backup lacks the manifests and certificates to install one",
             next_step=advice(
                 "if you start etcd or `backstay serve` by hand, start it as usual, even with an empty directory. For Kubernetes, "
@@ -151,10 +151,10 @@ def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: 
 def _relocated(
     companions: Sequence[CompanionFile], relocation: Relocation, etcd: Installation, manifest: str, now: datetime
 ) -> list[CompanionFile]:
-    """Return `companions` for this host. `manifest` is the path of the manifest of `etcd`. Raises `COMPANIONS_MISSING`."""
+    """Return `companions` for this host. `manifest` is the path of the manifest of `etcd`. Raises `CompanionsMissing`."""
     relocated = relocate({file.listed.path: file.content for file in companions}, relocation, now)
     if relocated.unsigned:
-        raise errors.COMPANIONS_MISSING.error(
+        raise errors.CompanionsMissing(
             f"cannot issue a certificate for {relocation.address}, because the backup lacks the key of its CA",
             where=relocated.unsigned[0],
             next_step=advice(

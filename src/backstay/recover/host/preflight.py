@@ -51,7 +51,7 @@ def refuse_obstacles(
     skip: bool = False,
     is_new: bool = False,
 ) -> tuple[str, ...]:
-    """Raise `START_PREVENTED` with everything that is in the way. Returns warnings for the plan: what is doubtful or unknown.
+    """Raise `StartPrevented` with everything that is in the way. Returns warnings for the plan: what is doubtful or unknown.
 
     With `skip`, an obstacle to the start is only a warning too. A danger to the data is always refused. A host that `is_new`
     has no running kubelet and no certificates yet.
@@ -87,7 +87,7 @@ def refuse_obstacles(
         )
     if problems := dangers if skip else [*obstacles, *dangers]:
         anyway = "" if dangers else ". To recover in spite of this, add --skip-preflight"
-        raise errors.START_PREVENTED.error(
+        raise errors.StartPrevented(
             "the control plane would be unable to start again, so backstay has not stopped it",
             where=str(etcd.found_in),
             why="; ".join(why for why, _ in problems),

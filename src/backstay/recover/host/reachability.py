@@ -17,7 +17,6 @@ from backstay.cluster.certificates.inspect import is_trusted, usages_of
 from backstay.cluster.etcd_binary import version_numbers
 from backstay.cluster.etcd_search import release_of
 from backstay.cluster.peer_handshake import Fault, try_peer
-from backstay.errors import ErrorKind
 from backstay.errors.suggest import Command, advice
 from backstay.host import Host
 from backstay.host.discovery import HostFiles, Installation
@@ -104,12 +103,12 @@ def handshake_obstacles(cluster: Sequence[PeerSettings], etcd: Installation, fil
 
 
 def refuse_unreachable(
-    obstacles: Sequence[Obstacle], *, skip: bool, kind: ErrorKind = errors.START_PREVENTED
+    obstacles: Sequence[Obstacle], *, skip: bool, kind: type[errors.BackstayError] = errors.StartPrevented
 ) -> tuple[str, ...]:
     """Raise `kind` if there are `obstacles`. With `skip`, return them as warnings for the plan instead."""
     if obstacles and not skip:
         remedies = "; ".join(dict.fromkeys(remedy for _, remedy in obstacles))
-        raise kind.error(
+        raise kind(
             "the members would be unable to start or to reach each other, so backstay has not stopped them",
             why="; ".join(why for why, _ in obstacles),
             next_step=f"{remedies}; then run the same command again. To recover in spite of this, add --skip-preflight",
@@ -121,7 +120,7 @@ def refuse_unreachable(
 
 def network_refusal(verdict: Reconnect, members: Members, doctor: Command) -> errors.BackstayError:
     """The error of `recover` for the verdict that only the network is in the way. `members` are all members."""
-    return errors.START_PREVENTED.error(
+    return errors.StartPrevented(
         f"a recovery cannot help, so nothing was stopped: {describe(verdict)}",
         why=describe_links(members),
         next_step=advice("{}. `{}` looks for other causes", OPEN_THE_PORTS, doctor),

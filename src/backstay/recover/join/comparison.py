@@ -38,7 +38,7 @@ def compare_learner(cluster: Membership, learner: ConnectionOptions) -> str:
         except _LearnerLeft:
             continue
         except errors.BackstayError as problem:
-            if problem.kind is cluster.refusal:
+            if isinstance(problem, cluster.refusal):
                 raise
     return ""
 
@@ -61,7 +61,7 @@ def _token(cluster: Membership) -> str:
 
 def _wait_applied(cluster: Membership, learner: Client, index: int) -> None:
     def complain() -> None:
-        raise errors.CLUSTER_UNAVAILABLE.error("the learner has not applied the whole log yet")
+        raise errors.ClusterUnavailable("the learner has not applied the whole log yet")
 
     def has_applied() -> bool:
         try:

@@ -26,7 +26,7 @@ class JoinDecision(NamedTuple):
 def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
     """What this host, which comes first in `state`, does. For some distributions, backstay only `prints_steps`.
 
-    Raises `CLUSTER_HEALTHY`, `MEMBERS_DISAGREE` and `START_PREVENTED`.
+    Raises `ClusterHealthy`, `MembersDisagree` and `StartPrevented`.
     """
     own = state.members[0]
     serving, warning = serving_without(own, state.members), ""
@@ -37,7 +37,7 @@ def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
         case verdicts.Reconnect():
             raise network_refusal(verdict, state.members, suggest(OWN, "sudo backstay doctor"))
         case verdicts.Choose(Conflict.MEMBERS_DIFFER, members=members):
-            raise errors.MEMBERS_DISAGREE.error(describe(verdict), next_step=compare_members(_hosts_of(members)))
+            raise errors.MembersDisagree(describe(verdict), next_step=compare_members(_hosts_of(members)))
         case verdicts.Choose():
             warning = _other_data_warning(serving)
         case verdicts.Bootstrap() | verdicts.NeedsKey() | verdicts.NoSource() | verdicts.Join():
@@ -48,7 +48,7 @@ def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
             assert_never(verdict)
     if prints_steps and serving and not own.serves:
         # Only backstay's own steps pass the guard, so printed ones must not replace a cluster unless a person names the data.
-        raise errors.CLUSTER_HEALTHY.error(
+        raise errors.ClusterHealthy(
             f"the cluster still works on {names_of(serving)}, but this host has data that it lacks",
             next_step=advice(
                 "to keep the data of that cluster, run `sudo backstay recover --join {}`. To replace it on all hosts, name "

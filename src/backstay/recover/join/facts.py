@@ -94,7 +94,7 @@ def gather_join(
 ) -> JoinFacts:
     """Look at the host and at the cluster; `stopped` is the plan by which this host stands by.
 
-    Raises the errors of `gather_host`, `FOUNDER_UNKNOWN`, `JOIN_REFUSED`, `MEMBERS_DISAGREE`, and the errors of a connection.
+    Raises the errors of `gather_host`, `FounderUnknown`, `JoinRefused`, `MembersDisagree`, and the errors of a connection.
     """
     host_facts = gather_host(
         options.data_dir,
@@ -116,7 +116,7 @@ def gather_join(
     old = find_old_cluster(host_facts, (), (), clock)
     replaced = _member_to_replace(options, old, answer.members)
     if options.new_files is not None and replaced is not None and any(map(accepts, replaced.peer_urls)):
-        raise errors.JOIN_REFUSED.error(
+        raise errors.JoinRefused(
             f"this new host would take the place of {replaced.name}, but that member still runs",
             where=", ".join(replaced.peer_urls),
             next_step="give this host a name and an address of its own, or add it with `kubeadm join --control-plane`",
@@ -127,7 +127,7 @@ def gather_join(
         if member is not replaced and set(member.peer_urls).isdisjoint(old.own.peer_urls)
     )
     if not others:
-        raise errors.JOIN_REFUSED.error(
+        raise errors.JoinRefused(
             "the cluster at this URL has no member except this host",
             where=options.url,
             why="to join, this host must copy all data from another member",
@@ -146,7 +146,7 @@ def gather_join(
     obstacles = find_obstacles(cluster, [own], clock.now()) or list(
         handshake_obstacles(cluster, host_facts.etcd, options.new_files or HostFiles(host.root))
     )
-    warnings = refuse_unreachable(obstacles, skip=options.skip_preflight, kind=errors.JOIN_REFUSED)
+    warnings = refuse_unreachable(obstacles, skip=options.skip_preflight, kind=errors.JoinRefused)
     host_facts = replace(host_facts, warnings=(*host_facts.warnings, *warnings))
     return JoinFacts(
         **{name: getattr(host_facts, name) for name in HostFacts.__dataclass_fields__},
@@ -166,9 +166,9 @@ def gather_join(
 
 
 def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
-    """Raise `CLUSTER_HEALTHY` if the member of this host serves, or has writes that the cluster lacks, unless its name is typed."""
+    """Raise `ClusterHealthy` if the member of this host serves, or has writes that the cluster lacks, unless its name is typed."""
     if facts.why_healthy and cluster_name != facts.cluster_name:
-        raise errors.CLUSTER_HEALTHY.error(
+        raise errors.ClusterHealthy(
             f"the member `{facts.cluster_name}` is healthy, or has data of its own",
             where=facts.etcd.endpoint,
             why=facts.why_healthy,
@@ -188,7 +188,7 @@ def _ask_cluster(options: JoinOptions, credentials: Credentials, clock: Clock) -
 def _no_answer_error(options: JoinOptions, problem: BackstayError) -> BackstayError:
     """The error if the cluster lists no members: it has no majority, or nobody answers."""
     if isinstance(problem, WITHOUT_LEADER):
-        return errors.JOIN_REFUSED.error(
+        return errors.JoinRefused(
             "the cluster has no majority, so it cannot accept a new member",
             where=options.url,
             why=problem.why or problem.what,
@@ -204,14 +204,14 @@ def _no_answer_error(options: JoinOptions, problem: BackstayError) -> BackstayEr
 def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: bool) -> None:
     known = ", ".join(f"{member.name or 'not started'} {hex_id(member.member_id)}" for member in members)
     if options.founder and options.founder not in {hex_id(member.member_id) for member in members}:
-        raise errors.FOUNDER_UNKNOWN.error(
+        raise errors.FounderUnknown(
             f"the cluster at this URL is not the recovered cluster: no member has the id {options.founder}",
             where=options.url,
             why=f"the names and ids of its members are: {known}",
             next_step="check --join and --founder: copy the command from the report on the host that was recovered first",
         )
     if waits and not options.founder:
-        raise errors.FOUNDER_UNKNOWN.error(
+        raise errors.FounderUnknown(
             "--founder is missing: specify the id of a member of the recovered cluster",
             where="--founder",
             why=f"{options.url} may still belong to the old cluster, which this host must not join; the members there are {known}",
@@ -219,11 +219,11 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
 
 
 def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, host_facts: HostFacts) -> None:
-    """Raise `HOST_BOUND` if this host has voted for a founder, but would join the old cluster again: the vote still counts."""
+    """Raise `HostBound` if this host has voted for a founder, but would join the old cluster again: the vote still counts."""
     founder = voter_of(host, host_facts.cluster_name, host_facts.data_directory).founder
     old = set(stored(host_facts.data_directory).ids.values())
     if founder and (left := [member for member in members if member.member_id in old]):
-        raise errors.HOST_BOUND.error(
+        raise errors.HostBound(
             f"this host must not join the old cluster, because you decided with --stand-by that {founder} creates a new cluster",
             where=options.url,
             why=f"the cluster at this URL is the old one: its member {left[0].name} still has its old id, but the members of a "
@@ -244,7 +244,7 @@ def _member_to_replace(options: JoinOptions, old: OldCluster, members: Sequence[
     if named is not None and named.member_id == old.own.id:  # this very host has moved to another address
         return named
     if named is not None and not options.replaces:
-        raise errors.JOIN_REFUSED.error(
+        raise errors.JoinRefused(
             f"the cluster already has a member `{name}` with another address",
             where=", ".join(named.peer_urls),
             why=f"the etcd of this host is also called `{name}`, but has the address {', '.join(old.own.peer_urls)}",
@@ -252,7 +252,7 @@ def _member_to_replace(options: JoinOptions, old: OldCluster, members: Sequence[
             "change the --name of the etcd on this host",
         )
     if named is None and options.replaces:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the cluster has no member `{name}`",
             where="--replaces",
             why=f"its members are {', '.join(member.name or hex_id(member.member_id) for member in members)}",
@@ -265,7 +265,7 @@ def _leave_command(member: Member) -> Command:
 
 
 def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
-    """Raise `JOIN_REFUSED` if the cluster has only two voters, and one of them is the old member of this host.
+    """Raise `JoinRefused` if the cluster has only two voters, and one of them is the old member of this host.
 
     A join stops the old member first. The other voter alone has no majority, so it could not remove the old member.
     """
@@ -274,7 +274,7 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
         and not replaced.is_learner
         and len([member for member in others if not member.is_learner]) == 1
     ):
-        raise errors.JOIN_REFUSED.error(
+        raise errors.JoinRefused(
             f"the old member {replaced.name} must be removed from the cluster before this host can join",
             where=", ".join(replaced.peer_urls),
             why="the cluster has only two voting members. The join would stop the old member. The other member would then have no "
@@ -292,7 +292,7 @@ def _refuse_at_risk(
     learners = [other for other in others if other.is_learner]
     if unstarted or learners:
         candidate = (unstarted or learners)[0]
-        raise errors.JOIN_REFUSED.error(
+        raise errors.JoinRefused(
             f"another member is still joining the cluster: {candidate.name or candidate.peer_urls[0]}",
             where=candidate.peer_urls[0],
             next_step="repeat this command when that member has joined: `backstay ctl member list` then shows it as started, "
@@ -305,7 +305,7 @@ def _refuse_at_risk(
     ]
     if silent:
         member, problem = silent[0]
-        raise errors.JOIN_REFUSED.error(
+        raise errors.JoinRefused(
             f"the member {member.name} does not answer, so the cluster could lose its majority if this host joined now",
             where=str(located[member.member_id].endpoint),
             why=str(problem),

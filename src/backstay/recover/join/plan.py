@@ -61,9 +61,9 @@ class JoinPlan(new_host.InstallingPlan):
 
 
 def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
-    """The plan. Raises `TARGET_FULL` if the disk has no room for a log."""
+    """The plan. Raises `TargetFull` if the disk has no room for a log."""
     if facts.disk is not None and facts.disk.available < 2 * LOG_BYTES:
-        raise errors.TARGET_FULL.error(
+        raise errors.TargetFull(
             f"the disk has too little free space for `{facts.data_directory}`",
             where=facts.disk.mount_point,
             next_step="make room on this disk, but do not delete or move etcd's files; then run the same command again",

@@ -50,7 +50,7 @@ def check(work: Work[JoinPlan]) -> Result:
     with _membership(work) as membership:
         known = {hex_id(member.member_id) for member in membership.members()}
     if work.plan.founder and work.plan.founder not in known:
-        raise errors.FOUNDER_UNKNOWN.error(
+        raise errors.FounderUnknown(
             f"the cluster no longer has a member with the id {work.plan.founder}",
             where=work.plan.url,
             why=f"the ids of its members are {', '.join(known)}",
@@ -121,7 +121,7 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
 
 
 def _remove_if_different(work: Work[JoinPlan], membership: Membership, difference: str) -> None:
-    """Raise `MEMBERS_DISAGREE` if the new member lacks the cluster's data, before this host's API server reads from it."""
+    """Raise `MembersDisagree` if the new member lacks the cluster's data, before this host's API server reads from it."""
     if not difference:
         return
     added = work.journal.result("add")
@@ -225,7 +225,7 @@ def undo(work: Work[JoinPlan]) -> tuple[str, ...]:
 
 
 def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
-    """Raise `MEMBERSHIP_STUCK` if somebody has removed this member since it was added: a removed id can never be used again."""
+    """Raise `MembershipStuck` if somebody has removed this member since it was added: a removed id can never be used again."""
     members = membership.members()
     if any(set(plan.peer_urls) & set(member.peer_urls) for member in members):
         return
@@ -246,7 +246,7 @@ def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
 @contextlib.contextmanager
 def _membership(work: Work[JoinPlan]) -> Iterator[Membership]:
     with Client(_options(work, *work.plan.endpoints), clock=work.clock) as client:
-        yield Membership(client=client, clock=work.clock, where=work.plan.url, refusal=errors.MEMBERSHIP_STUCK)
+        yield Membership(client=client, clock=work.clock, where=work.plan.url, refusal=errors.MembershipStuck)
 
 
 def _options(work: Work[JoinPlan], *urls: str) -> ConnectionOptions:
@@ -297,6 +297,6 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
             return True  # it answers clients only after it has applied the entry with which it announces itself
 
     def complain() -> None:
-        raise errors.CLUSTER_UNAVAILABLE.error("the new member has not copied all data yet")
+        raise errors.ClusterUnavailable("the new member has not copied all data yet")
 
     membership.until(has_copied, complain, f"copying to {plan.cluster_name}", lambda: newest_write(plan.data_directory))

@@ -138,7 +138,7 @@ def find_best(
 ) -> Candidate:
     """The source that the verdict names for this host alone, or that a person chooses.
 
-    Raises `SOURCE_NOT_FOUND`, `SOURCE_UNCLEAR`, and the error of a source that needs a key if that source may be the best.
+    Raises `SourceNotFound`, `SourceUnclear`, and the error of a source that needs a key if that source may be the best.
     """
     sources = sources_of(comparison, candidates, host=HERE)
     served = next((one for source, one in sources.items() if source.is_own and one.is_served), None)
@@ -377,7 +377,7 @@ def source_unclear(
 ) -> BackstayError:
     """The error if nobody chooses: a line and a command for each source."""
     commands = (f"({number}) `{command}`" for number, command in enumerate(choices, 1))
-    return errors.SOURCE_UNCLEAR.error(
+    return errors.SourceUnclear(
         f"{why}, so you have to choose the data",
         why="\n".join(f"({number}) {line}" for number, line in enumerate(lines, 1)),
         next_step="\n".join(["run the command for the data that you want; it shows its plan first:", *commands]),
@@ -390,7 +390,7 @@ def _missing_key(
     problem = comparison.unreadable[locked]
     readable = comparison.heads([one for one in candidates if not one.is_last_resort], skip_locked=True)
     commands = " or ".join(f"`{command_for(options_of(comparison, head))}`" for head in readable)
-    return problem.kind.error(
+    return problem.restated(
         f"{locked.name} may be the best source to recover from, but backstay needs a key to decrypt it",
         where=problem.where,
         why=problem.why or problem.what,
@@ -402,7 +402,7 @@ def _nothing_found(comparison: SourceComparison) -> BackstayError:
     if storage := first_unread_storage(comparison.reader):
         return storage.error(NO_OTHER_SOURCE)
     reasons = [f"{one.name}: {comparison.problem_of(one)}" for one in {**comparison.unreadable, **comparison.left_out}]
-    return errors.SOURCE_NOT_FOUND.error(
+    return errors.SourceNotFound(
         "this host has no usable data to recover from",
         why="\n".join(reasons[: 2 * RUNNERS_UP])
         or "there is no data directory, no repository in backstay.toml, and no snapshot in the usual directories",

@@ -41,7 +41,7 @@ def find_files(
     named = tuple(named)
     for directory in dict.fromkeys([*named, *map(host.path, backup_files.USUAL_DIRECTORIES)]):
         if why := _why_unreadable(directory, silent, is_expected=directory in named):
-            yield unreachable(str(directory), errors.SOURCE_UNREADABLE.error(why))
+            yield unreachable(str(directory), errors.SourceUnreadable(why))
     for found in backup_files.look(host, named, data_directory, silent):
         suspected, uncompared = _open_questions(found.directory)
         foreign = [file for file in found.files if is_from_other_etcd(file.endpoint, etcd, host.addresses())]
@@ -133,7 +133,7 @@ def _as_series(files: Sequence[tuple[Candidate, int]]) -> Iterator[Candidate]:
 
 def _download(store: BlobStore, name: str, unpacking: Unpacking, new_directory: NewDirectory) -> LocalSource:
     if name.endswith(AGE) and not unpacking.identities():
-        raise errors.DECRYPTION_FAILED.error(
+        raise errors.DecryptionFailed(
             "the file is encrypted with age", where=name, next_step="specify the secret key with --identity FILE"
         )
     directory, progress = new_directory(), unpacking.progress

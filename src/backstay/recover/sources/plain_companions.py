@@ -31,14 +31,14 @@ def configurations_in(directory: Path, identities: Sequence[AgeIdentity]) -> Ite
 
 
 def refuse_new_host(source: Path) -> None:
-    """Raise `COMPANIONS_MISSING` with the name of the archive, if the backup or folder `source` has one."""
+    """Raise `CompanionsMissing` with the name of the archive, if the backup or folder `source` has one."""
     found = (
         file_status.glob(source, f"*{COMPANIONS}*")
         if file_status.is_dir(source)
         else file_status.glob(source.parent, companions_name(glob.escape(source.name), "*"))
     )
     if (archive := max(found, default=None)) is not None:
-        raise errors.COMPANIONS_MISSING.error(
+        raise errors.CompanionsMissing(
             "this host has no control plane, and backstay installs one only from a repository, whose files are signed",
             next_step=f"the certificates and manifests are in {archive}. Decrypt that tar file, check its content, and unpack "
             "it in / as root. Then run the same command again",

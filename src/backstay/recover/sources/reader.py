@@ -229,21 +229,21 @@ class Reader(Closing):
         return replace(earlier, name=name, is_before_deletion=is_before_deletion)
 
     def roll(self, backup: Candidate) -> Reading:
-        """`backup`, rolled forward with the newest log of this host that continues it. Raises `ROLL_FORWARD_UNPROVEN`."""
+        """`backup`, rolled forward with the newest log of this host that continues it. Raises `RollForwardUnproven`."""
         base = self.verify(self.read(backup))
         failed: list[str] = []
         for directory in (candidate for candidate in self.candidates if candidate.files and not candidate.problem):
             if rolled := self._apply_log(directory, base, failed, is_only_base=True):
                 self._read[directory] = rolled
                 return rolled
-        raise errors.ROLL_FORWARD_UNPROVEN.error(
+        raise errors.RollForwardUnproven(
             f"this host has no write-ahead log with the writes that follow {base.name}",
             why="; ".join(failed) or "this host has no data directory with a log",
             next_step="to recover the backup alone, leave out --roll-forward",
         )
 
     def preview(self, backup: Candidate, files: MemberFiles) -> roll_forward.RollForward:
-        """What `roll` would add; writes nothing. Raises `ROLL_FORWARD_UNPROVEN`."""
+        """What `roll` would add; writes nothing. Raises `RollForwardUnproven`."""
         with files.open_log(self._progress) as log:
             return roll_forward.plan(self.read(backup).store, log, adopt_log=True, progress=self._progress)
 
@@ -344,7 +344,7 @@ class Reader(Closing):
             return rolled
         problem = whole or database
         why = "; ".join(filter(None, [problem.why.partition("\n")[0], *failed[:1]]))
-        raise problem.kind.error(problem.what, where=problem.where, why=why, next_step=problem.next_step)
+        raise problem.restated(problem.what, where=problem.where, why=why, next_step=problem.next_step)
 
     def _apply_log(
         self, directory: Candidate, base: Reading | None, failed: list[str], *, is_only_base: bool = False
@@ -384,7 +384,7 @@ class Reader(Closing):
             reading = self.verify(self._open(directory, str(files.database), read))
         except BackstayError as problem:
             if is_running and changed(files.database) != time:
-                raise errors.SOURCE_CHANGED.error(
+                raise errors.SourceChanged(
                     "etcd changed its database while backstay was reading it", why=str(problem)
                 ) from problem
             raise
@@ -462,7 +462,7 @@ def reopened(
 ) -> Iterator[tuple[OpenedStore, str]]:
     """Open a source that was chosen earlier, as it is now. Yields the store, and `Reading.why_incomplete`.
 
-    A rolled file is written to the directory `scratch`, without a name. Raises the errors of opening, and `ROLL_FORWARD_UNPROVEN`.
+    A rolled file is written to the directory `scratch`, without a name. Raises the errors of opening, and `RollForwardUnproven`.
     """
     with local.open(unpacking) as store:
         if local.rolled_with is None:

@@ -56,7 +56,7 @@ class UnreadBackup:
             restored = restore(point, plan, disk=disk, clock=clock, entropy=os.urandom, progress=progress)
         assert restored.directory is not None
         if self.state.window is not None and restored.directory.live_key_count != self.fingerprint.key_count:
-            raise errors.POINT_UNPROVEN.error(
+            raise errors.PointUnproven(
                 "the restored data differs from the plan",
                 why=f"it has {restored.directory.live_key_count} keys instead of {self.fingerprint.key_count}",
             )

@@ -23,8 +23,8 @@ class UnreadStorage(NamedTuple):
     def error(self, consequence: str) -> errors.BackstayError:
         """The storage's own error, and what follows from it."""
         why = "\n".join(filter(None, (self.why, consequence)))
-        kind = errors.catalogue()[self.code]
-        return kind.error(f"{self.name} was not read: {self.what}", where=self.where, why=why, next_step=self.next_step)
+        kind = errors.error_class(self.code)
+        return kind(f"{self.name} was not read: {self.what}", where=self.where, why=why, next_step=self.next_step)
 
 
 def first_unread_storage(reader: Reader) -> UnreadStorage | None:

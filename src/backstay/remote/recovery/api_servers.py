@@ -34,12 +34,12 @@ class ApiServerHost:
         return FilesOfStoppedHost(self._session.host.root, self._manifests, self._aside)
 
     def require_restartable(self) -> None:
-        """Raises `START_PREVENTED`."""
+        """Raises `StartPrevented`."""
         for member in self._members():
             member.require_restartable()
 
     def stop(self) -> None:
-        """Raises `COMPONENT_STUCK`."""
+        """Raises `ComponentStuck`."""
         self._session.watch().begin("stopping the API server and the controllers", None)
         members = self._members()
         for member in members:
@@ -56,7 +56,7 @@ class ApiServerHost:
             remove_empty(self._aside)
 
     def wait_ready(self) -> None:
-        """Raises `COMPONENT_STUCK`."""
+        """Raises `ComponentStuck`."""
         port, address = find_api_server(HostFiles(self._session.host.root), self._components)
         if port is not None:
             self._session.watch().begin(f"waiting for {API_SERVER}", None)

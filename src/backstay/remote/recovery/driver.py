@@ -105,7 +105,7 @@ class Driver:
     def take_over(self) -> None:
         """Lock all hosts, and read how far the last plan has come. Every command begins with this.
 
-        Raises `HOST_UNREACHABLE`, `HOSTS_DIFFER` and `RECOVERY_UNFINISHED`.
+        Raises `HostUnreachable`, `HostsDiffer` and `RecoveryUnfinished`.
         """
         self._check_hosts()
         for name in () if self._request.is_dry_run else sorted(self._hosts.connected):
@@ -114,9 +114,9 @@ class Driver:
         self._last_id = max((progress.plan.id for progress in self._progress.values()), default="")
 
     def new_plan_id(self, now: datetime) -> str:
-        """The id for a new plan. Raises `RECOVERY_UNFINISHED` while the last plan can be rolled back instead."""
+        """The id for a new plan. Raises `RecoveryUnfinished` while the last plan can be rolled back instead."""
         if self._must_end_first():
-            raise errors.RECOVERY_UNFINISHED.error(
+            raise errors.RecoveryUnfinished(
                 f"the recovery {self._last_id} is not finished", next_step=self._resume_advice()
             )
         if self._last_id:
@@ -134,17 +134,17 @@ class Driver:
     def plan_to_resume(self) -> ClusterPlan:
         """The last plan. If it is finished, `recover` only repeats its report.
 
-        Raises `RECOVERY_ABSENT`, `RECOVERY_UNFINISHED` and `START_PREVENTED`.
+        Raises `RecoveryAbsent`, `RecoveryUnfinished` and `StartPrevented`.
         """
         if self._state is State.ROLLING_BACK:
-            raise errors.RECOVERY_UNFINISHED.error(
+            raise errors.RecoveryUnfinished(
                 f"the rollback of {self._last_id} is not finished", next_step=self._resume_advice()
             )
         plan = self._last_plan
         self._assign_parts(plan)
         waiting = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._has_begun(name)]
         if waiting and self._state is State.FINISHED:
-            raise errors.RECOVERY_ABSENT.error(
+            raise errors.RecoveryAbsent(
                 f"the recovery {plan.id} is finished, and {waiting[0]} no longer has its result",
                 next_step=f"make a new plan: `{self._command(Command(''))}`",
             )
@@ -155,7 +155,7 @@ class Driver:
         return replace(plan, replaces_serving=tuple(self._parts[name].member for name in serving))
 
     def plan_to_roll_back(self, cluster_name: str) -> tuple[ClusterPlan, list[RollbackLoss]]:
-        """The last plan, if all its hosts can go back, and what they lose. Raises `RECOVERY_ABSENT` and `ROLLBACK_REFUSED`."""
+        """The last plan, if all its hosts can go back, and what they lose. Raises `RecoveryAbsent` and `RollbackRefused`."""
         plan = self._last_plan
         self._assign_parts(plan)
         absent = tuple(part for part in plan.hosts if part not in self._parts.values())
@@ -347,12 +347,12 @@ class Driver:
         return votes
 
     def _refuse_second_bootstrap(self) -> None:
-        """Raise `RECOVERY_OVERTAKEN` if another host has begun, although the founder has not.
+        """Raise `RecoveryOvertaken` if another host has begun, although the founder has not.
 
         Then the founder has lost its journal, or somebody has gone on by hand. A second bootstrap would make two clusters.
         """
         if begun := [name for name, progress in self._progress.items() if progress.has_begun]:
-            raise errors.RECOVERY_OVERTAKEN.error(
+            raise errors.RecoveryOvertaken(
                 f"{begun[0]} belongs to a recovered cluster already", next_step="roll back, or go on host by host"
             )
 
@@ -393,7 +393,7 @@ class Driver:
         members = [name for name, part in self._parts.items() if part.member]
         if down := set(members).difference(self._serving(members, seconds=ELECTION_SECONDS)):
             doctor = suggest(OWN, "backstay doctor {}", self._hosts.option)
-            raise errors.CLUSTER_UNAVAILABLE.error(
+            raise errors.ClusterUnavailable(
                 f"all steps are done, but etcd on {', '.join(sorted(down))} does not serve",
                 next_step=f"run `{doctor}`",
             )
@@ -422,7 +422,7 @@ class Driver:
     @property
     def _last_plan(self) -> ClusterPlan:
         if self._state is State.ROLLED_BACK:
-            raise errors.RECOVERY_ABSENT.error(
+            raise errors.RecoveryAbsent(
                 f"there is no recovery with {self._hosts.option} to resume or to undo",
                 next_step=f"to begin one, run `{self._command(Command(''))}`",
             )
@@ -437,7 +437,7 @@ class Driver:
         names = {name: name for name in self._hosts.connected if name not in self._progress}
         names |= {progress.own.host: name for name, progress in self._progress.items()}
         if missing := [part.host for part in plan.hosts if part.host not in names and not self._is_gone(part)]:
-            raise errors.MEMBERS_UNACCOUNTED.error(
+            raise errors.MembersUnaccounted(
                 f"the recovery {plan.id} also concerns {', '.join(missing)}",
                 next_step=f"add them to --hosts; or, if they are lost for good, add{options('--gone', missing)}",
             )
@@ -447,7 +447,7 @@ class Driver:
         hosts = self._doing(Action.BOOTSTRAP if plan.source is not None else Action.KEEP)
         if first := next((name for name in hosts if self._parts[name].member), ""):
             return first
-        raise errors.SOURCE_NOT_FOUND.error(
+        raise errors.SourceNotFound(
             "the host with the data for this recovery is gone",
             next_step=f"make a new plan: `{self._command(Command(''))}`",
         )
@@ -483,7 +483,7 @@ class Driver:
                 problem.next_step += f"\n{self._resume_advice()}"
             raise
         except KeyboardInterrupt as problem:
-            raise errors.INTERRUPTED.error(
+            raise errors.Interrupted(
                 "the recovery was interrupted",
                 why="each host finishes the step that it has begun",
                 next_step=self._resume_advice(),

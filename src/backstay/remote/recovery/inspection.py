@@ -79,7 +79,7 @@ class HostState:
 def inspect_host(session: Session, request: Request, name: str) -> HostState:
     """The role of this host, and the state and the settings of its member. `name` is the name of the host in --hosts.
 
-    Raises `RECOVERY_UNFINISHED`, `CLUSTER_HEALTHY` if it is unknown whether etcd serves, and as `gather_host` does.
+    Raises `RecoveryUnfinished`, `ClusterHealthy` if it is unknown whether etcd serves, and as `gather_host` does.
     """
     here = this_host(session, request)
     discovery, is_joining = here.discover(), isinstance(here.recovery.stopped(), JoinPlan)
@@ -225,7 +225,7 @@ def _watch(
             return Status.STOPPED
         answer = serves_reads(peers.with_short_deadline([endpoint], facts.etcd.credentials), clock=session.clock)
         if isinstance(answer, Unknown):
-            raise errors.CLUSTER_HEALTHY.error(
+            raise errors.ClusterHealthy(
                 "it is unknown whether etcd serves, so backstay has not stopped it",
                 where=endpoint,
                 why=answer.why,

@@ -90,7 +90,7 @@ def last_progress(hosts: Hosts) -> dict[str, HostProgress]:
 
 
 def newest_journal(session: Session) -> ClusterJournal | None:
-    """The journal of this host's last plan; None if there is none. Raises `FORMAT_INVALID`."""
+    """The journal of this host's last plan; None if there is none. Raises `FormatInvalid`."""
     path = next(journal_lines.paths(session.host.path(DIRECTORY), newest_first=True), None)
     return ClusterJournal.open(path, session.disk, session.clock) if path is not None else None
 

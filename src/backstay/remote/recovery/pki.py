@@ -61,7 +61,7 @@ def check_hosts(hosts: Hosts, request: Request, names: Iterable[str]) -> ClientA
 class LaterPki:
     """Brings the keys back that a recovery has left away. `plan` is None if no host awaits any.
 
-    Raises `MEMBERS_UNACCOUNTED`, `REPAIR_REFUSED` and `START_PREVENTED`.
+    Raises `MembersUnaccounted`, `RepairRefused` and `StartPrevented`.
     """
 
     def __init__(self, hosts: Hosts, request: Request) -> None:
@@ -75,10 +75,10 @@ class LaterPki:
         examined = examine_hosts(hosts, request, list(hosts.connected), self._saved)
         self.plan = PkiPlan(hosts=tuple(hosts.connected), omissions=omissions_of(examined))
         if names := [name for name, host in examined.items() if host.left]:
-            raise errors.REPAIR_REFUSED.error(f"the backup lacks the key of a CA that {', '.join(names)} would need")
+            raise errors.RepairRefused(f"the backup lacks the key of a CA that {', '.join(names)} would need")
         members = hosts.run(lambda host: host.call(check_later, self._request)).values()
         if missing := {other for _, listed in members for other in listed} - {name for name, _ in members}:
-            raise errors.MEMBERS_UNACCOUNTED.error(
+            raise errors.MembersUnaccounted(
                 f"the keys must change on {', '.join(sorted(missing))} too", next_step="add those hosts to --hosts"
             )
 
@@ -151,7 +151,7 @@ def read_awaited(session: Session, request: Request) -> SavedControlPlane | None
 
 
 def check_later(session: Session, request: Request) -> tuple[str, tuple[str, ...]]:
-    """The name of this host's member, and those of all members. Raises `START_PREVENTED`."""
+    """The name of this host's member, and those of all members. Raises `StartPrevented`."""
     _job(session, request).check()
     here = this_host(session, request)
     if external_etcd(here.discover()) is not None:
@@ -177,12 +177,12 @@ def restart_later(session: Session, request: Request) -> None:
 
 
 def _later_pki(session: Session) -> SavedPki:
-    """The keys belong to the last recovery, whose rollback takes them away. Raises `RECOVERY_ABSENT`."""
+    """The keys belong to the last recovery, whose rollback takes them away. Raises `RecoveryAbsent`."""
     if (awaited := awaited_pki(session.host, session.disk, session.clock.now())) is not None:
         return awaited
     directories = journal_directories(session.host)
     if not directories:
-        raise errors.RECOVERY_ABSENT.error(
+        raise errors.RecoveryAbsent(
             "this host was in no recovery, so no rollback could undo a change of its keys",
             next_step="recover all hosts with --hosts, --at and --pki restore",
         )

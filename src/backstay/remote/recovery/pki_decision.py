@@ -39,7 +39,7 @@ class PkiDecider:
     preview: Preview
 
     def decide(self, ask: AskPki) -> PkiDecision:
-        """Raises `START_PREVENTED` if the hosts would be left with different CAs."""
+        """Raises `StartPrevented` if the hosts would be left with different CAs."""
         lockout = self.preview.lockout
         if self.hosts.statefulset or self.founder not in self.installed:
             return PkiDecision(omissions=lockout.notices)
@@ -97,7 +97,7 @@ class PkiDecider:
         examined = examine_hosts(self.hosts, self.request, self.installed, own) if own.files else {}
         names = ", ".join(name for name, host in examined.items() if host.differs)
         if names and not self.request.skip_preflight:
-            raise errors.START_PREVENTED.error(
+            raise errors.StartPrevented(
                 f"nothing was stopped, because {names} would keep other CAs than {self.founder}",
                 why="the API servers would accept different clients",
                 next_step=f"copy the CAs of {self.founder} to {names} and renew the certificates there; or, to give all hosts "

@@ -77,7 +77,7 @@ class Planner:
     def plan(self, wanted: SourceOptions, ask: Ask) -> ClusterPlan:
         """The plan that gives all hosts the `wanted` data, or the best data. If that is unclear, `ask` lets a person choose.
 
-        Raises the errors in `refusals`, `START_PREVENTED`, and the errors of the hosts.
+        Raises the errors in `refusals`, `StartPrevented`, and the errors of the hosts.
         """
         self._observe()
         if wanted != BEST_SOURCE:
@@ -99,13 +99,13 @@ class Planner:
     def refuse_changes(self, plan: ClusterPlan) -> None:
         """Observe again, because facts age while a person reads the `plan`.
 
-        Raises `RECOVERY_OVERTAKEN` if a member has returned or has other data, and `START_PREVENTED` for the network.
+        Raises `RecoveryOvertaken` if a member has returned or has other data, and `StartPrevented` for the network.
         """
         request, state, seen = self._request.public, self._seen.state, self._seen.hosts
         down = [member.host for member in self._seen.having(Role.MEMBER) if not member.serves]
         answers = self._hosts.run(lambda host: host.call(is_serving, request, 0.0), down)
         if back := [name for name, serves in answers.items() if serves]:
-            raise errors.RECOVERY_OVERTAKEN.error(
+            raise errors.RecoveryOvertaken(
                 f"etcd on {', '.join(back)} serves again, so nothing was changed",
                 next_step="run the same command again",
             )
@@ -125,7 +125,7 @@ class Planner:
         refuse_unreachable(self._blocked_connections(plan), skip=request.skip_preflight)
 
     def _refuse_returned_members(self, plan: ClusterPlan) -> None:
-        """Raise `RECOVERY_OVERTAKEN` if a member of --gone runs again. The founder would refuse that too, but after the stop."""
+        """Raise `RecoveryOvertaken` if a member of --gone runs again. The founder would refuse that too, but after the stop."""
         present = self._seen.having(Role.MEMBER, Role.NEW)
         for founder in plan.doing(Action.BOOTSTRAP):
             listed = self._seen.hosts[founder.host].member.lists
@@ -133,7 +133,7 @@ class Planner:
             gone = tuple(entry for entry in absent if name_of(entry) in plan.gone)
             answers = self._hosts[founder.host].call(ask_members, self._request.public, gone) if gone else ()
             if back := tuple(member for member in answers if member.is_running):
-                raise errors.RECOVERY_OVERTAKEN.error(
+                raise errors.RecoveryOvertaken(
                     f"etcd on {description.names_of(back)} runs again, so nothing was changed",
                     next_step="run the command again, with that host in --hosts instead of --gone",
                 )
@@ -175,7 +175,7 @@ class Planner:
         return self._refusals.of_verdict(verdict, self._seen, has_tried_key=has_tried_key, is_named=is_named)
 
     def _ask(self, verdict: verdicts.Choose, ask: Ask) -> Source:
-        """The source that a person chooses. Raises `SOURCE_UNCLEAR` if nobody does."""
+        """The source that a person chooses. Raises `SourceUnclear` if nobody does."""
         offered: dict[object, Source] = {}
         for source in (source for source in verdict.sources if source.options.text):
             # Each host lists what it cannot read in a shared repository.
@@ -226,7 +226,7 @@ class Planner:
         first = joining[0].peer_urls if joining else ()
         absent = [member.name for member in verdict.kept if not member.is_examined]
         if absent and needs_tunnel(kept.url, first):
-            raise errors.MEMBERS_UNACCOUNTED.error(
+            raise errors.MembersUnaccounted(
                 f"a join must reach all members, but etcd on {', '.join(absent)} accepts only clients on its own host",
                 next_step="add all hosts of the cluster to --hosts",
             )
@@ -291,7 +291,7 @@ class Planner:
         return self._preview_others(plan, founder, source.options)
 
     def _guarded(self, plan: ClusterPlan, state: ClusterState, replaced: Members, kept: Members) -> ClusterPlan:
-        """`plan` after both guards: with the members that need a typed name. Raises `START_PREVENTED` for the second guard."""
+        """`plan` after both guards: with the members that need a typed name. Raises `StartPrevented` for the second guard."""
         settings = {name: host.settings for name, host in self._seen.hosts.items()}
         for name, host in self._pki.restored.items():
             if (after := host.peer_settings) is not None:

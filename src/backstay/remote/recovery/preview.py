@@ -154,7 +154,7 @@ def refuse_missing_members(facts: RecoverFacts, accounted_for: Collection[str]) 
     is_pod = facts.etcd.kind is InstallationKind.STATEFULSET
     include = "scale the StatefulSet up to all its members" if is_pod else "add their hosts to --hosts"
     if facts.running:
-        raise errors.MEMBERS_RUNNING.error(
+        raise errors.MembersRunning(
             f"members of the old cluster still run: {', '.join(member.name for member in facts.running)}",
             next_step=include,
         )
@@ -166,7 +166,7 @@ def refuse_missing_members(facts: RecoverFacts, accounted_for: Collection[str]) 
     if voter.founder and voter.founder not in accounted_for:
         missing = (voter.founder,)
     if missing:
-        raise errors.MEMBERS_UNACCOUNTED.error(
+        raise errors.MembersUnaccounted(
             f"cannot create a new cluster, because etcd on {', '.join(missing)} could start again and continue the old cluster",
             next_step=f"{include}; or, if they are lost for good, add{options('--gone', missing)}",
         )

@@ -42,7 +42,7 @@ class Refusals:
         match verdict:
             case verdicts.Finish(members):
                 resume = on_host(members[0].host, suggest(OWN, "sudo backstay recover --resume"))
-                return errors.RECOVERY_UNFINISHED.error(
+                return errors.RecoveryUnfinished(
                     f"the join of {members[0].host} is not finished",
                     next_step=f"run `{self.command(Command('--resume'))}`"
                     + ("" if self.hosts.statefulset else f"; or, if it was begun without --hosts, `{resume}`"),
@@ -51,17 +51,17 @@ class Refusals:
                 return self._unaccounted(missing, serves=bool(serving_clusters(seen.state.members)))
             case verdicts.Stranger(member):
                 why = f"its members are {', '.join(map(name_of, member.lists))}"
-                return errors.HOSTS_DIFFER.error(describe(verdict), why=why, next_step="correct --hosts")
+                return errors.HostsDiffer(describe(verdict), why=why, next_step="correct --hosts")
             case verdicts.NeedsKey(locked, others):
                 instead = " or ".join(f"`{self.command_for(source)}`" for source in others)
-                return errors.KEY_UNAVAILABLE.error(
+                return errors.KeyUnavailable(
                     f"{name_with_host(locked)} may be the best source to recover from, but backstay needs a key to decrypt it",
                     why="the given key does not fit" if has_tried_key else "",
                     next_step="add --identity with the key or the recovery kit on this machine"
                     + (f"; or, to give up its data, run {instead}" if instead else ""),
                 )
             case verdicts.Healthy(unread):
-                return errors.CLUSTER_HEALTHY.error(
+                return errors.ClusterHealthy(
                     "there is nothing to recover: all members serve the same data",
                     why=f"{name_with_host(unread[0])} was not compared, because it needs --identity" if unread else "",
                     next_step=advice(
@@ -72,20 +72,20 @@ class Refusals:
             case verdicts.Reconnect():
                 return network_refusal(verdict, seen.state.members, self._doctor)
             case verdicts.Refusing() | verdicts.Repair():
-                return errors.CLUSTER_HEALTHY.error(
+                return errors.ClusterHealthy(
                     f"there is nothing to recover: all members serve the same data, but {describe(verdict)}",
                     next_step=f"run `{self._doctor}`",
                 )
             case verdicts.Choose():
                 return self.of_choice(verdict, [name_with_host(source) for source in verdict.sources])
             case verdicts.Join():
-                return errors.CLUSTER_HEALTHY.error(
+                return errors.ClusterHealthy(
                     f"{describe(verdict)}, and has this data already", next_step=f"run `{self.command(Command(''))}`"
                 )
             case verdicts.NoSource() | verdicts.Bootstrap():  # a bootstrap is refused only if it has no source
                 problems = (f"{host}: {why}" for host, found in seen.inventories.items() for why in found.problems[:3])
                 from_backups = self.command(Command("--from REPO --identity KEYFILE"))
-                return errors.SOURCE_NOT_FOUND.error(
+                return errors.SourceNotFound(
                     "no host has usable data to recover from",
                     why="\n".join(problems),
                     next_step=f"name the backups: `{from_backups}`. {IF_NEVER_USED}",
@@ -99,21 +99,17 @@ class Refusals:
         return source_unclear(lines, commands, describe(verdict))
 
     def refuse_wrong_hosts(self, seen: Observation, gone: Sequence[str]) -> None:
-        """Raise `NO_ETCD_FOUND`, `HOSTS_DIFFER` or `USAGE` if --hosts or the names in `gone` do not fit what was `seen`."""
+        """Raise `NoEtcdFound`, `HostsDiffer` or `Usage` if --hosts or the names in `gone` do not fit what was `seen`."""
         names = [member.name for member in seen.having(Role.MEMBER, Role.NEW)]
         if not names:
-            raise errors.NO_ETCD_FOUND.error(
-                "etcd runs on none of these hosts", next_step="add the hosts of etcd to --hosts"
-            )
+            raise errors.NoEtcdFound("etcd runs on none of these hosts", next_step="add the hosts of etcd to --hosts")
         if twice := [name for name in names if names.count(name) > 1]:
-            raise errors.HOSTS_DIFFER.error(f"two of the hosts have the name {twice[0]}")
+            raise errors.HostsDiffer(f"two of the hosts have the name {twice[0]}")
         if running := [one.name for one in seen.elsewhere if one.name in names and one.status is not Status.SILENT]:
-            raise errors.HOSTS_DIFFER.error(
-                f"an empty host has the name {running[0]}, but that member still runs elsewhere"
-            )
+            raise errors.HostsDiffer(f"an empty host has the name {running[0]}, but that member still runs elsewhere")
         for member in seen.having(Role.MEMBER):
             if member.host in gone or member.name in gone:
-                raise errors.USAGE.error(f"{member.host} answers, so it is not gone", next_step="leave out its --gone")
+                raise errors.Usage(f"{member.host} answers, so it is not gone", next_step="leave out its --gone")
 
     def command_for(self, source: Source) -> Command:
         """The command that chooses `source`."""
@@ -135,11 +131,11 @@ class Refusals:
     def _unaccounted(self, missing: tuple[MemberState, ...], *, serves: bool) -> BackstayError:
         include = "scale the StatefulSet up" if self.hosts.statefulset else "add its host to --hosts"
         if running := tuple(member for member in missing if member.status is not Status.SILENT):
-            return errors.MEMBERS_RUNNING.error(
+            return errors.MembersRunning(
                 f"the member {names_of(running)} runs on a host that this command does not reach", next_step=include
             )
         situation = "the cluster serves, but its member" if serves else "the member"
-        return errors.MEMBERS_UNACCOUNTED.error(
+        return errors.MembersUnaccounted(
             f"{situation} {names_of(missing)} does not answer",
             next_step=f"{include}; or, if it is lost for good, add{options('--gone', [one.name for one in missing])}",
         )

@@ -84,7 +84,7 @@ def install_pki(session: Session) -> None:
 
 @using_reserve()
 def bootstrap(session: Session, request: Request, seen: tuple[Survivor, ...]) -> Founded:
-    """Create the cluster from the confirmed source. Raises `SOURCE_CHANGED`, and as `recover` does on one host."""
+    """Create the cluster from the confirmed source. Raises `SourceChanged`, and as `recover` does on one host."""
     journal = current_journal(session)
     source = journal.plan.source
     assert source is not None
@@ -167,19 +167,19 @@ def record(session: Session, request: Request, entry: Entry) -> None:
 def check_rollback(
     session: Session, request: Request, gone: tuple[str, ...], absent: tuple[PlannedHost, ...]
 ) -> tuple[RollbackLoss, ...]:
-    """What this host would lose. Raises `ROLLBACK_REFUSED` or `SOURCE_NOT_FOUND` if it cannot go back. Changes nothing."""
+    """What this host would lose. Raises `RollbackRefused` or `SourceNotFound` if it cannot go back. Changes nothing."""
     journal = current_journal(session)
     recoveries = journal.recoveries(session)
     if len(recoveries) > 1 or (recoveries and journal.own.action is Action.KEEP):
         raise _overtaken(recoveries[-1])
     has_changed_members = any(own.has_begun("remove") or own.has_begun("add") for own in recoveries)
     if journal.plan.source is None and (has_changed_members or journal.plan.removed):
-        raise errors.ROLLBACK_REFUSED.error(
+        raise errors.RollbackRefused(
             "a join cannot be undone, because the cluster never accepts a removed member again",
             next_step="use --resume with the same --hosts, or make a new plan. The old data is kept",
         )
     if running := [host.host for host in absent if any(map(accepts, host.peer_urls))]:
-        raise errors.ROLLBACK_REFUSED.error(
+        raise errors.RollbackRefused(
             f"etcd still runs on {', '.join(running)}, so there might be two clusters after a rollback",
             next_step="power that host off, or repair ssh to it and leave out its --gone",
         )
@@ -189,7 +189,7 @@ def check_rollback(
         members = stored(own.plan.data_directory).members if is_exchanged else ()
         stopping = {*gone, *(host.member for host in journal.plan.hosts)}
         if later := [name_of(member) for member in members if member.name and member.name not in stopping]:
-            raise errors.ROLLBACK_REFUSED.error(
+            raise errors.RollbackRefused(
                 f"{', '.join(later)} joined the cluster after this recovery, and would keep the recovered data",
                 next_step=advice("remove each of these members first: `sudo backstay recover --leave NAME`"),
             )
@@ -253,7 +253,7 @@ def _finish[Report: (RecoverReport, JoinReport)](
 
 
 def _refuse_other_result(confirmed: PlannedSource, plan: RecoverPlan) -> None:
-    """Raise `SOURCE_CHANGED` if `plan` would restore other data than the person has `confirmed`, or would lose more.
+    """Raise `SourceChanged` if `plan` would restore other data than the person has `confirmed`, or would lose more.
 
     Only a member's log may have grown, until its etcd was stopped.
     """
@@ -263,7 +263,7 @@ def _refuse_other_result(confirmed: PlannedSource, plan: RecoverPlan) -> None:
         why = f"writes may be lost now, because {plan.why_incomplete}"
     else:
         return
-    raise errors.SOURCE_CHANGED.error(
+    raise errors.SourceChanged(
         "the data is no longer what you have confirmed, so nothing was replaced",
         where=plan.source,
         why=why,
@@ -272,7 +272,7 @@ def _refuse_other_result(confirmed: PlannedSource, plan: RecoverPlan) -> None:
 
 
 def _overtaken(other: RecoveryJournal) -> errors.BackstayError:
-    return errors.RECOVERY_OVERTAKEN.error(
+    return errors.RecoveryOvertaken(
         f"somebody has begun another recovery on this host since: {other.plan.id}",
         where=str(other.path),
         next_step=advice("undo it with `sudo backstay recover --rollback`, or go on host by host"),

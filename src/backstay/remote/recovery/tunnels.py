@@ -26,7 +26,7 @@ def offer_etcd(session: Session, request: Request) -> None:
 
 @contextmanager
 def tunnels_to(members: Sequence[str], session: Session, url: str, begun: JoinPlan | None) -> Iterator[tuple[str, ...]]:
-    """On the joining host: the URLs of `members`, or only `url` if there are none. Raises `HOST_REFUSED`.
+    """On the joining host: the URLs of `members`, or only `url` if there are none. Raises `HostRefused`.
 
     A join that has `begun` has its URLs in its plan, so it gets the same ports again.
     """

@@ -36,7 +36,7 @@ from backstay.runtime.workers import ThreadedWorkers
 _SIDECARS_SINCE = (1, 29)
 _SELECTED_NODE = "volume.kubernetes.io/selected-node"
 _HOPELESS = ("ImagePullBackOff", "InvalidImageName", "CrashLoopBackOff")
-_START_ERRORS = (errors.COMPONENT_STUCK, errors.ENDPOINT_UNREACHABLE, errors.MEMBERSHIP_STUCK)
+_START_ERRORS = (errors.ComponentStuck, errors.EndpointUnreachable, errors.MembershipStuck)
 _IF_NODE_IS_LOST = (
     "start the node if you can. If it is switched off for good, delete its Node, or give that the taint "
     "node.kubernetes.io/out-of-service: the pod then moves to another node, and a network volume moves with it. Only if the "
@@ -91,11 +91,11 @@ class _JobSession(RemoteHost):
 
     def _error_of(self, fields: Mapping[str, str]) -> BackstayError:
         problem = super()._error_of(fields)
-        if problem.kind in _START_ERRORS and (logged := self._control.last_error(self.name)):
+        if isinstance(problem, _START_ERRORS) and (logged := self._control.last_error(self.name)):
             add_last_error(problem, logged)
         return problem
 
-    def _located(self, kind: errors.ErrorKind, step: str) -> str:
+    def _located(self, kind: type[errors.BackstayError], step: str) -> str:
         """The commands of a pod are typed on this machine."""
         return f"`{self._log}` shows what etcd and its start script do; {step}" if kind in _START_ERRORS else step
 
@@ -114,7 +114,7 @@ class _JobSession(RemoteHost):
 
 @contextmanager
 def open_statefulset(target: Target, environment: Mapping[str, str]) -> Iterator[StatefulSet]:
-    """Raises `USAGE`, and as `StatefulSet` does."""
+    """Raises `Usage`, and as `StatefulSet` does."""
     namespace, name = parse_reference(target.reference)
     access = read_access(environment, file=target.kubeconfig, context=target.context)
     with ApiServer(access, environment) as api:
@@ -127,7 +127,7 @@ def connect(
 ) -> Iterator[Volumes]:
     """The Jobs last as long as the `with` block.
 
-    For a recovery, it raises `USAGE` and `LAYOUT_UNSUPPORTED`. Otherwise each pod that no Job can examine is only unreachable.
+    For a recovery, it raises `Usage` and `LayoutUnsupported`. Otherwise each pod that no Job can examine is only unreachable.
     Without `needs_volumes`, the Jobs only talk to the members.
     """
     try:
@@ -182,7 +182,7 @@ class _Connector:
         connected = {name: answer for name in names if isinstance(answer := answers[name], RemoteHost)}
         urls = [url for state in self._states.values() for url in state.peer_urls]
         if len(set(urls)) < len(urls):
-            shared = errors.LAYOUT_UNSUPPORTED.error(
+            shared = errors.LayoutUnsupported(
                 f"the pods of {self._set} have no lasting peer URLs of their own",
                 next_step="let --initial-advertise-peer-urls have the name of the pod in its headless Service",
             )
@@ -242,16 +242,16 @@ class _Connector:
     def _require_volume(self, name: str) -> None:
         """A Job would only get an empty directory of its own."""
         if self._needs_volumes and not self._set.claims_of(name) and ends_with_pod(self._set, name):
-            raise errors.LAYOUT_UNSUPPORTED.error(
+            raise errors.LayoutUnsupported(
                 "no Job can read data that ends with its pod",
                 next_step="keep backups, and move the data to claims. A change of the template deletes the data of all pods",
             )
 
     def _require_tools(self) -> None:
         if shutil.which("kubectl", path=self._caller.environment.get("PATH")) is None:
-            raise errors.USAGE.error("--statefulset needs the program kubectl", next_step="put it on the PATH")
+            raise errors.Usage("--statefulset needs the program kubectl", next_step="put it on the PATH")
         if not self._job.image:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"no CronJob in {self._set.namespace} backs up {self._set.name}, so the image of backstay is unknown",
                 next_step="name that image with --image, so that a Job can read each volume",
             )
@@ -260,21 +260,19 @@ class _Connector:
         """A pod stays on a lost node until a person says that the node is gone. Its etcd may still run there."""
         node = text(self._pods[name], "spec", "nodeName")
         if is_on_lost_node(self._pods[name], self._set.cluster_object("nodes", node)):
-            raise errors.HOST_UNREACHABLE.error(
-                f"the node of {name} does not answer", where=node, next_step=_IF_NODE_IS_LOST
-            )
+            raise errors.HostUnreachable(f"the node of {name} does not answer", where=node, next_step=_IF_NODE_IS_LOST)
 
     def _require_claims(self, name: str) -> None:
         for claim in self._set.claims_of(name).values():
             modes = self._set.access_modes(claim)
             if "ReadWriteOncePod" in modes:
-                raise errors.LAYOUT_UNSUPPORTED.error(
+                raise errors.LayoutUnsupported(
                     f"no Job can mount the claim {claim} beside {name}",
                     why="its access mode is ReadWriteOncePod",
                     next_step=advice("restore each volume by hand, with `backstay restore REPO --to DIR/`"),
                 )
             if not modes:
-                raise errors.HOST_UNREACHABLE.error(
+                raise errors.HostUnreachable(
                     f"the claim {claim} does not exist", next_step="create an empty claim with this name"
                 )
 
@@ -325,11 +323,11 @@ class _Connector:
             if text(pod, "status", "phase") == "Failed" or any(text(state, "reason") in _HOPELESS for state in states):
                 break
         if (node := text(pod, "spec", "nodeName")) and not statuses and text(pod, "status", "phase") == "Pending":
-            raise errors.HOST_UNREACHABLE.error(
+            raise errors.HostUnreachable(
                 f"the node of {name} has not reported on backstay's Job", where=node, next_step=_IF_NODE_IS_LOST
             )
         events = suggest(READ_ONLY, "kubectl -n {} get events{}", self._set.namespace, self._target.cluster_options)
-        raise errors.HOST_UNREACHABLE.error(
+        raise errors.HostUnreachable(
             f"the Job for the volume of {name} does not start",
             where=job,
             why=why,

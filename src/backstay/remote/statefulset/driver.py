@@ -85,7 +85,7 @@ class StatefulSetDriver(Driver):
         for problem in self._hosts.unreachable.values():
             raise problem
         if left := [claim for name in self._gone for claim in self._set.left_claims(name)]:
-            raise errors.MEMBERS_UNACCOUNTED.error(
+            raise errors.MembersUnaccounted(
                 f"a member of --gone still has its claim, which may have newer data: {', '.join(left)}",
                 next_step="scale the StatefulSet up to all its members, and leave out --gone",
             )

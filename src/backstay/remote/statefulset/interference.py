@@ -18,7 +18,7 @@ _HOW_TO_PAUSE = {
 
 
 def refuse_interference(volumes: Volumes, plan: ClusterPlan, *, is_paused: bool) -> None:
-    """Raise `START_PREVENTED`. The StatefulSet does not show whether a controller `is_paused`, so the user has to say that."""
+    """Raise `StartPrevented`. The StatefulSet does not show whether a controller `is_paused`, so the user has to say that."""
     scales = plan.source is not None
     dangers = [*_deleting_hook(volumes.statefulset), *(_dangers(volumes) if scales else ())]
     controllers = [] if is_paused else list(_controllers(volumes.statefulset, scales=scales))
@@ -27,7 +27,7 @@ def refuse_interference(volumes: Volumes, plan: ClusterPlan, *, is_paused: bool)
 
 
 def refuse_template_managers(statefulset: StatefulSet, *, is_paused: bool) -> None:
-    """Raise `START_PREVENTED` if something may put the updateStrategy back while the template is edited."""
+    """Raise `StartPrevented` if something may put the updateStrategy back while the template is edited."""
     controllers = list(_controllers(statefulset, scales=False))
     if tool := gitops_tool(statefulset.manifest):
         controllers.append(Obstacle(why=f"{tool} may start a rolling update", remedy=_HOW_TO_PAUSE[tool]))
@@ -37,7 +37,7 @@ def refuse_template_managers(statefulset: StatefulSet, *, is_paused: bool) -> No
 def _refuse(statefulset: StatefulSet, dangers: Sequence[Obstacle], controllers: Sequence[Obstacle]) -> None:
     if obstacles := [*dangers, *controllers]:
         again = "run the same command with --skip-preflight" if controllers else "run the same command again"
-        raise errors.START_PREVENTED.error(
+        raise errors.StartPrevented(
             f"something would interfere with the recovery of {statefulset}, so nothing was changed",
             why="; ".join(obstacle.why for obstacle in obstacles),
             next_step=f"{'; '.join(obstacle.remedy for obstacle in obstacles)}; then {again}",

@@ -54,7 +54,7 @@ def pod_in_replacement(statefulset: StatefulSet) -> str:
 
 
 class JoinTemplate:
-    """The changes of the StatefulSet for the replacement of `pod`. Each can be repeated. They raise `COMPONENT_STUCK`."""
+    """The changes of the StatefulSet for the replacement of `pod`. Each can be repeated. They raise `ComponentStuck`."""
 
     def __init__(self, statefulset: StatefulSet, pod: str, clock: Clock) -> None:
         self._set = statefulset
@@ -63,7 +63,7 @@ class JoinTemplate:
         self._path = statefulset.path("statefulsets", statefulset.name, group="apps")
 
     def require_permissions(self) -> None:
-        """Try the change as a dry run. Raises `API_FORBIDDEN`."""
+        """Try the change as a dry run. Raises `ApiForbidden`."""
         self._set.send("PATCH", self._path + DRY_RUN, self._editing(self._set.manifest))
 
     def hold(self) -> None:
@@ -97,7 +97,7 @@ class JoinTemplate:
         container = self._container_in(manifest)
         edited = joining(container)
         if edited is None:
-            raise errors.COMPONENT_STUCK.error(f"somebody has changed the template of {self._set} meanwhile")
+            raise errors.ComponentStuck(f"somebody has changed the template of {self._set} meanwhile")
         if edited == container:
             return self._holding(manifest)
         revision = text(manifest, "status", "updateRevision")
@@ -139,7 +139,7 @@ class JoinTemplate:
             if answer.status != _CONFLICT:
                 self._set.api.require(answer, "PATCH", self._path)
                 return self._observed()
-        raise errors.COMPONENT_STUCK.error(f"something keeps changing {self._set}", next_step="pause what manages it")
+        raise errors.ComponentStuck(f"something keeps changing {self._set}", next_step="pause what manages it")
 
     def _observed(self) -> JsonObject:
         """The object, as soon as its status belongs to its spec."""
@@ -147,7 +147,7 @@ class JoinTemplate:
             manifest = self._set.read()
             if mapping(manifest, "status").get("observedGeneration") == manifest["metadata"].get("generation"):
                 return manifest
-        raise errors.COMPONENT_STUCK.error(
+        raise errors.ComponentStuck(
             f"Kubernetes has not acted on the last change of {self._set}",
             next_step="check that kube-controller-manager runs, then run the same command again",
         )

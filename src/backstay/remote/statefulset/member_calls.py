@@ -67,4 +67,4 @@ def _etcd_of(session: Session, login: Login) -> tuple[Installation, Credentials]
 def _membership(session: Session, login: Login) -> Iterator[Membership]:
     etcd, credentials = _etcd_of(session, login)
     with Client(ConnectionOptions.of([etcd.endpoint], credentials), clock=session.clock) as client:
-        yield Membership(client=client, clock=session.clock, where=etcd.endpoint, refusal=errors.MEMBERSHIP_STUCK)
+        yield Membership(client=client, clock=session.clock, where=etcd.endpoint, refusal=errors.MembershipStuck)

@@ -38,17 +38,17 @@ class PodControl:
         self._started: dict[str, datetime] = {}
 
     def require_permissions(self) -> None:
-        """Try each kind of change as a dry run. Raises `API_FORBIDDEN`."""
+        """Try each kind of change as a dry run. Raises `ApiForbidden`."""
         self._set.scale(0, is_dry_run=True)
         self.require_permissions_for(self._set.pod_names[0])
 
     def require_permissions_for(self, name: str) -> None:
-        """Try the changes of one pod as dry runs. Raises `API_FORBIDDEN`."""
+        """Try the changes of one pod as dry runs. Raises `ApiForbidden`."""
         self._change("PATCH", name + DRY_RUN, self._parking)
         self._change("DELETE", name, {"dryRun": ["All"]})
 
     def recreate(self, name: str) -> None:
-        """Delete the pod, and wait until the controller has created another. Raises `COMPONENT_STUCK`."""
+        """Delete the pod, and wait until the controller has created another. Raises `ComponentStuck`."""
         old = self._set.pod(name)
         if old is not None:
             self._delete(old)
@@ -56,17 +56,17 @@ class PodControl:
             if text(self._set.pod(name), "metadata", "uid") not in ("", text(old, "metadata", "uid")):
                 return
         look = suggest(READ_ONLY, "kubectl -n {} get events", self._set.namespace)
-        raise errors.COMPONENT_STUCK.error(f"Kubernetes has created no new pod {name}", next_step=f"`{look}` shows why")
+        raise errors.ComponentStuck(f"Kubernetes has created no new pod {name}", next_step=f"`{look}` shows why")
 
     def stop_all(self) -> None:
-        """Scale to zero, and wait until all pods are gone. Raises `COMPONENT_STUCK`."""
+        """Scale to zero, and wait until all pods are gone. Raises `ComponentStuck`."""
         self._set.scale(0)
         for _ in poll(self._clock, timeout=self._stop_seconds, interval=POLL_SECONDS):
             pods = list(filter(None, map(self._set.pod, self._set.pod_names)))
             if not pods:
                 return
             if self._set.read()["spec"]["replicas"]:
-                raise errors.COMPONENT_STUCK.error(
+                raise errors.ComponentStuck(
                     f"something has scaled {self._set} up again", next_step="pause whatever manages its replicas"
                 )
             for pod in pods:
@@ -74,7 +74,7 @@ class PodControl:
         raise self._stuck(pods[0]["metadata"]["name"])
 
     def stop(self, name: str) -> None:
-        """Park the pod, if it exists, and wait until its etcd has ended. Raises `COMPONENT_STUCK`."""
+        """Park the pod, if it exists, and wait until its etcd has ended. Raises `ComponentStuck`."""
         with self._changing:
             self.held.add(name)
         for _ in poll(self._clock, timeout=self._stop_seconds, interval=POLL_SECONDS):
@@ -138,7 +138,7 @@ class PodControl:
         if node not in ("", self.nodes[name]) and any(
             "ReadWriteMany" not in self._set.access_modes(one) for one in claims
         ):
-            raise errors.COMPONENT_STUCK.error(
+            raise errors.ComponentStuck(
                 f"{name} was scheduled to {node}, but backstay's Job has its volume on {self.nodes[name]}",
                 next_step="nothing is damaged: the Job ends now, and the next one follows the pod",
             )
@@ -169,4 +169,4 @@ class PodControl:
 
     def _stuck(self, name: str) -> errors.BackstayError:
         look = suggest(READ_ONLY, "kubectl -n {} describe pod {}", self._set.namespace, name)
-        return errors.COMPONENT_STUCK.error(f"the pod {name} did not stop", next_step=f"find the reason with `{look}`")
+        return errors.ComponentStuck(f"the pod {name} did not stop", next_step=f"find the reason with `{look}`")

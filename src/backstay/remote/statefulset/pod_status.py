@@ -28,7 +28,7 @@ def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
     obstacle = ": ".join(filter(None, (problem.what.removeprefix(f"{name}: "), problem.why)))
     row = HostDiagnosis(
         host=name,
-        cause=errors.HOST_UNREACHABLE.code,
+        cause=errors.HostUnreachable.kind.code,
         sentence=obstacle,
         severity=Severity.ERROR,
         decision=problem.next_step,

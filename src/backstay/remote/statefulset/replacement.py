@@ -98,7 +98,7 @@ class Replacement:
         self._template = JoinTemplate(volumes.statefulset, pod, clock)
 
     def plan(self) -> ReplacementPlan:
-        """Changes nothing. Raises `JOIN_REFUSED`, `START_PREVENTED`, `API_FORBIDDEN`, and the error of a Job that cannot run."""
+        """Changes nothing. Raises `JoinRefused`, `StartPrevented`, `ApiForbidden`, and the error of a Job that cannot run."""
         for problem in self._volumes.hosts.unreachable.values():
             raise problem
         refuse_template_managers(self._volumes.statefulset, is_paused=self._is_paused)
@@ -107,7 +107,7 @@ class Replacement:
         return self._look()
 
     def carry_out(self, plan: ReplacementPlan) -> ReplacementReport:
-        """Raises `JOIN_REFUSED` if the cluster has changed since the `plan`, `MEMBERSHIP_STUCK` and `COMPONENT_STUCK`."""
+        """Raises `JoinRefused` if the cluster has changed since the `plan`, `MembershipStuck` and `ComponentStuck`."""
         if self._look() != plan:
             raise _refusal(self._pod, "the cluster has changed since the plan", "run the same command again")
         self._template.hold()
@@ -160,7 +160,7 @@ class Replacement:
 def plan_replacement(
     statefulset: str, pod: str, members: Mapping[str, PodMember], *, runs: bool = False
 ) -> ReplacementPlan:
-    """The plan for the `members` of all pods. `runs`: etcd runs in `pod`, without an error. Raises `JOIN_REFUSED`. Pure."""
+    """The plan for the `members` of all pods. `runs`: etcd runs in `pod`, without an error. Raises `JoinRefused`. Pure."""
     own = members[pod].state
     others = {name: member.state for name, member in members.items() if name != pod}
     _require_one_cluster(pod, own, others)
@@ -199,6 +199,6 @@ def _require_one_cluster(pod: str, own: MemberState, others: Mapping[str, Member
 
 
 def _refusal(pod: str, why: str, next_step: str) -> errors.BackstayError:
-    return errors.JOIN_REFUSED.error(
+    return errors.JoinRefused(
         f"the member of {pod} cannot be replaced now, so nothing was changed", why=why, next_step=next_step
     )

@@ -53,9 +53,9 @@ def read_label(session: Session) -> str:
 
 
 def refuse_random_level(label: str, name: str) -> None:
-    """Raise `LAYOUT_UNSUPPORTED` if a Job like the pod `name` has got a `label` with a level of its own."""
+    """Raise `LayoutUnsupported` if a Job like the pod `name` has got a `label` with a level of its own."""
     if _WITH_CATEGORIES.fullmatch(label):
-        raise errors.LAYOUT_UNSUPPORTED.error(
+        raise errors.LayoutUnsupported(
             f"a Job would take the volume of {name} away from etcd, so backstay has not mounted it",
             why="the node uses SELinux, and the pod has no fixed level: all files would be relabelled for the Job",
             next_step="give etcd's container a level in the StatefulSet (securityContext.seLinuxOptions.level, for example "

@@ -66,7 +66,7 @@ class VolumeState:
 
 
 def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
-    """The first call of a session. Raises `LAYOUT_UNSUPPORTED` and `HOST_UNREACHABLE`."""
+    """The first call of a session. Raises `LayoutUnsupported` and `HostUnreachable`."""
     host = session.host
     session.until_exit.enter_context(typed_in(Shell(uses_sudo=False, statefulset=pod.statefulset)))
     session.until_exit.enter_context(hold_open(host.root))
@@ -171,7 +171,7 @@ def _require_reachable(session: Session, etcd: Installation, peer_urls: tuple[st
         return not is_locked(database) or accepts(etcd.endpoint) or waits_for_quorum(peer_urls, etcd)
 
     if not wait_until(is_state_known, session.clock, timeout=_REACH_SECONDS):
-        raise errors.HOST_UNREACHABLE.error(
+        raise errors.HostUnreachable(
             "etcd runs, but backstay's pod cannot connect to it",
             where=etcd.endpoint,
             next_step="let the NetworkPolicy admit pods with the label app.kubernetes.io/name=backstay, and set "
@@ -180,7 +180,7 @@ def _require_reachable(session: Session, etcd: Installation, peer_urls: tuple[st
 
 
 def _unsupported(why: str) -> errors.BackstayError:
-    return errors.LAYOUT_UNSUPPORTED.error(
+    return errors.LayoutUnsupported(
         "the template of the StatefulSet does not show where this member is",
         why=why,
         next_step="give etcd a claim, and set its name, its peer URL and its data directory with flags or ETCD_ variables",

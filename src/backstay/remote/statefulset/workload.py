@@ -23,14 +23,14 @@ _REFERENCE = re.compile(r"([a-z0-9][a-z0-9-]*)/([a-z0-9][a-z0-9.-]*)")
 
 
 def parse_reference(reference: str) -> tuple[str, str]:
-    """The namespace and the name. Raises `USAGE`."""
+    """The namespace and the name. Raises `Usage`."""
     if (found := _REFERENCE.fullmatch(reference)) is None:
-        raise errors.USAGE.error(f"`{reference}` does not have the form NAMESPACE/NAME", where="--statefulset")
+        raise errors.Usage(f"`{reference}` does not have the form NAMESPACE/NAME", where="--statefulset")
     return found[1], found[2]
 
 
 class StatefulSet:
-    """`manifest` is the object as this command has found it. Raises `NO_ETCD_FOUND`, and the errors of `ApiServer`."""
+    """`manifest` is the object as this command has found it. Raises `NoEtcdFound`, and the errors of `ApiServer`."""
 
     def __init__(self, api: ApiServer, namespace: str, name: str) -> None:
         self.api, self.namespace, self.name = api, namespace, name
@@ -54,7 +54,7 @@ class StatefulSet:
         """The object as it is now."""
         found = self.api.get(self.path("statefulsets", self.name, group="apps"))
         if found is None:
-            raise errors.NO_ETCD_FOUND.error(
+            raise errors.NoEtcdFound(
                 f"the StatefulSet {self} does not exist",
                 where=f"context {self.api.access.context}",
                 next_step=f"`{suggest(READ_ONLY, 'kubectl get statefulsets --all-namespaces')}` lists the names",
@@ -69,9 +69,9 @@ class StatefulSet:
 
     @cached_property
     def pod_names(self) -> tuple[str, ...]:
-        """The names of its `replicas`. Raises `INSTALLATION_UNCLEAR` if there are none."""
+        """The names of its `replicas`. Raises `InstallationUnclear` if there are none."""
         if not self.replicas:
-            raise errors.INSTALLATION_UNCLEAR.error(
+            raise errors.InstallationUnclear(
                 f"{self} has no replicas, so the number of its members is unknown",
                 next_step=f"scale it up again, or give it the annotation {REPLICAS} with that number",
             )
@@ -83,7 +83,7 @@ class StatefulSet:
 
     @cached_property
     def container(self) -> JsonObject:
-        """The container of etcd in the template. Raises `NO_ETCD_FOUND`."""
+        """The container of etcd in the template. Raises `NoEtcdFound`."""
         containers = mappings(self.template, "spec", "containers")
         starting = [one for one in containers if _starts_etcd(one)]
         named = [
@@ -92,7 +92,7 @@ class StatefulSet:
             if one["name"] == "etcd" or re.search(r"etcd([:@]|$)", posixpath.basename(one["image"]))
         ]
         if not (starting or named):
-            raise errors.NO_ETCD_FOUND.error(
+            raise errors.NoEtcdFound(
                 f"no container of {self} runs etcd", next_step="name the StatefulSet of etcd itself"
             )
         return (starting or named)[0]

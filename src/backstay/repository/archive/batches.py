@@ -74,7 +74,7 @@ def open_batch(
 ) -> Batch:
     """Open the batch `name` of `repository`, from `store` if that is given. `is_named` tells whether a manifest names this run.
 
-    Raises `SIGNATURE_WRONG`, `OBJECT_MISSING`, `OBJECT_DAMAGED`, `KEY_UNAVAILABLE`.
+    Raises `SignatureWrong`, `ObjectMissing`, `ObjectDamaged`, `KeyUnavailable`.
     """
     reader = RunReader(
         store or repository.store,
@@ -95,7 +95,7 @@ def open_batch(
     ):
         raise damaged(name, "its notes belong to another run")
     if name.split("/")[1] != notes.lineage:
-        raise errors.CHAIN_BROKEN.error(
+        raise errors.ChainBroken(
             f"`{name}` was written for another directory of the repository, so somebody has moved or copied it here",
             where=name,
         )
@@ -103,7 +103,7 @@ def open_batch(
 
 
 def require_chain_content(chain: Sequence[Batch], reads_at_once: int) -> None:
-    """Prove the records of consecutive batches. Raises `OBJECT_DAMAGED`.
+    """Prove the records of consecutive batches. Raises `ObjectDamaged`.
 
     The signed notes of a batch have the SHA-256 of the file before it. So only the last one must be unpacked.
     """
@@ -114,7 +114,7 @@ def require_chain_content(chain: Sequence[Batch], reads_at_once: int) -> None:
 
 
 def require_content(batch: Batch) -> None:
-    """Read all records, and compare them with the signed hash. Raises `OBJECT_DAMAGED`."""
+    """Read all records, and compare them with the signed hash. Raises `ObjectDamaged`."""
     digest = hashlib.sha256()
     for content, _ in batch.reader.frames():
         digest.update(content)

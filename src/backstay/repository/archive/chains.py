@@ -65,9 +65,7 @@ def read_chains(
     counting = _counting(found, is_trusted)
     refused = [batch.reader.name for batch in found if batch.sha256 not in counting]
     if refused and problem is None:
-        problem = errors.WRITER_REVOKED.error(
-            f"`{min(refused)}` is signed by a key that was revoked", where=min(refused)
-        )
+        problem = errors.WriterRevoked(f"`{min(refused)}` is signed by a key that was revoked", where=min(refused))
     reach = max((batch.notes.end for batch in found), default=revision)
     chains = chains_of([batch for batch in found if batch.sha256 in counting], revision, problem)
     return [chain._replace(reach=reach) for chain in chains]
@@ -103,7 +101,7 @@ def chains_of(batches: Sequence[Batch], revision: int, problem: errors.BackstayE
             before = path[-1].notes.before
         path.reverse()
         if before:
-            problem = problem or errors.OBJECT_MISSING.error(
+            problem = problem or errors.ObjectMissing(
                 f"the archive has a gap: the file whose name ends with `-{before}` is missing",
                 where=path[0].reader.name,
             )
@@ -152,7 +150,7 @@ def _swapped(by_hash: Mapping[str, Batch]) -> errors.BackstayError | None:
         previous = by_hash.get(batch.notes.before)
         if previous is not None and (previous is batch or previous.notes.end != batch.notes.start):
             names_of_both = " or ".join(sorted({f"`{previous.reader.name}`", f"`{batch.reader.name}`"}))
-            return errors.CHAIN_BROKEN.error(
+            return errors.ChainBroken(
                 f"the files of the archive do not fit together: somebody has replaced the content of {names_of_both}",
                 where=batch.reader.name,
             )

@@ -59,7 +59,7 @@ def known_changes(window: Window, revision: int) -> LastChanges | None:
 
 
 def last_changes(window: Window, revision: int, reads_at_once: int) -> LastChanges | None:
-    """Those of most batches of `window` up to `revision`. Raises `OBJECT_DAMAGED`, and the errors of the storage.
+    """Those of most batches of `window` up to `revision`. Raises `ObjectDamaged`, and the errors of the storage.
 
     None for a few batches, without the Rust extension, if the keys need too much memory, or if a record is unusual. Only the name
     of each batch is proven; the caller must prove the chain (`require_chain_content`).

@@ -58,7 +58,7 @@ class Changes(NamedTuple):
 class MomentReader(PointReader):
     """The backup at the beginning of `window`, with every record up to the end of it.
 
-    Raises what `PointReader` raises, and `POINT_NOT_FOUND` if the backup has lost its history.
+    Raises what `PointReader` raises, and `PointNotFound` if the backup has lost its history.
     """
 
     has_digest = False
@@ -66,7 +66,7 @@ class MomentReader(PointReader):
     def __init__(self, repository: Repository, window: Window, stored: Mapping[str, int] | None = None) -> None:
         super().__init__(repository, window.point, stored)
         if self.manifest.is_state_only:  # the history was deleted after `window` had been read
-            raise errors.POINT_NOT_FOUND.error(
+            raise errors.PointNotFound(
                 f"the changes after the backup {window.point.id} can no longer be restored",
                 why="the history of this backup has just been deleted",
             )
@@ -167,14 +167,14 @@ class MomentReader(PointReader):
     def _of_next(self, window: Window) -> list[RunReader]:
         """The runs of the next backup that begin where the window does.
 
-        Raises `POINT_UNPROVEN` if they do not have as many records as the notes say.
+        Raises `PointUnproven` if they do not have as many records as the notes say.
         """
         found = [
             run_reader for run_reader in map(self.run, new_runs(window)) if run_reader.footer.start == window.start
         ]
         count = sum(run_reader.footer.count for run_reader in found)
         if count != window.notes[0].records:
-            raise errors.POINT_UNPROVEN.error(
+            raise errors.PointUnproven(
                 f"changes after the backup {window.point.id} are missing, "
                 "so no time between this backup and the next can be restored",
                 where=window.point.where,

@@ -82,7 +82,7 @@ def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
 
 
 def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: bool) -> Notes:
-    """The notes in `data`. Raises `SIGNATURE_WRONG`, `OBJECT_DAMAGED`, `REPOSITORY_NEWER`.
+    """The notes in `data`. Raises `SignatureWrong`, `ObjectDamaged`, `RepositoryNewer`.
 
     If a manifest names the run, the signature of the manifest is enough. All other notes must be signed by a writer of the
     repository. The writer may be revoked: `chains` decides whether such a batch counts. So a follower continues its chain after its
@@ -90,7 +90,7 @@ def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: b
     """
     document = read_document(data, where)
     if not is_named and repository.trust.writer(document.key) is None:
-        raise errors.SIGNATURE_WRONG.error(
+        raise errors.SignatureWrong(
             f"`{where}` is signed by a key that the repository does not trust",
             where=where,
             why=f"the key is {document.key}",
@@ -121,7 +121,7 @@ class Link(NamedTuple):
 
 
 def peek_link(data: bytes, where: str) -> Link:
-    """The link in the notes `data`, without a check of their signature. Raises `OBJECT_DAMAGED`."""
+    """The link in the notes `data`, without a check of their signature. Raises `ObjectDamaged`."""
     fields = Fields(read_document(data, where, is_checked=True).fields, where)
     return Link(fields.number("root", 1), fields.flag("complete"))
 

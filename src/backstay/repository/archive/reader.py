@@ -78,10 +78,10 @@ class ArchiveReader:
     def is_locked(self, point: Manifest) -> bool:
         """Whether a key is missing to read the batches after `point`."""
         problems = [*(window.problem for window in self.after(point)), self._unreadable.get(point.id)]
-        return any(problem is not None and problem.kind is errors.KEY_UNAVAILABLE for problem in problems)
+        return any(problem is not None and isinstance(problem, errors.KeyUnavailable) for problem in problems)
 
     def facts(self, point: Manifest) -> PointFacts:
-        """The facts of a backup. Raises `KEY_UNAVAILABLE`, `OBJECT_DAMAGED`."""
+        """The facts of a backup. Raises `KeyUnavailable`, `ObjectDamaged`."""
         if point.id not in self._facts:
             self._facts[point.id] = facts_of(self._repository, self._as_stored(point))
         return self._facts[point.id]

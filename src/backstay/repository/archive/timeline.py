@@ -123,7 +123,7 @@ class Timeline:
     @property
     def problems(self) -> Sequence[errors.BackstayError]:
         """Why the parts of the archive that were read so far end early: missing, damaged, forged and distrusted files."""
-        return [problem for problem in self._archive.problems if problem.kind is not errors.KEY_UNAVAILABLE]
+        return [problem for problem in self._archive.problems if not isinstance(problem, errors.KeyUnavailable)]
 
     @property
     def damage(self) -> Sequence[errors.BackstayError]:
@@ -136,14 +136,14 @@ class Timeline:
     @property
     def missing_key(self) -> errors.BackstayError | None:
         """The error of a part of the archive that no given identity decrypts; None if there was no such part so far."""
-        return next((problem for problem in self._archive.problems if problem.kind is errors.KEY_UNAVAILABLE), None)
+        return next((problem for problem in self._archive.problems if isinstance(problem, errors.KeyUnavailable)), None)
 
     def facts(self, point: Manifest) -> PointFacts:
-        """The facts of a backup. Raises `KEY_UNAVAILABLE`, `OBJECT_DAMAGED`."""
+        """The facts of a backup. Raises `KeyUnavailable`, `ObjectDamaged`."""
         return self._archive.facts(point)
 
     def is_locked(self, point: Manifest) -> bool:
-        """Whether no available key decrypts a backup. Raises `OBJECT_DAMAGED`."""
+        """Whether no available key decrypts a backup. Raises `ObjectDamaged`."""
         try:
             self.facts(point)
         except errors.KeyUnavailable:
@@ -192,7 +192,7 @@ class Timeline:
     def at_revision(self, revision: int, points: Sequence[Manifest], *, only_backups: bool = False) -> list[State]:
         """One state with this revision for each history that has it, in `points` or in the archive after them.
 
-        With `only_backups`, the revision must be that of a backup. Raises `KEY_UNAVAILABLE` if one of `points` is locked.
+        With `only_backups`, the revision must be that of a backup. Raises `KeyUnavailable` if one of `points` is locked.
         """
         found: dict[object, State] = {}
         for point in points:
@@ -251,7 +251,7 @@ class Timeline:
         return following is not None and self._identity(following) != self._identity(state)
 
     def newest(self) -> Newest:
-        """The newest state: the last backup, or the last archived revision that continues it. Raises `KEY_UNAVAILABLE`."""
+        """The newest state: the last backup, or the last archived revision that continues it. Raises `KeyUnavailable`."""
         last = without_outdated(self.repository, self.points)[-1]
         own = self.after(last)
         best = _end_of(own[-1]) if own else State(last)
@@ -311,7 +311,7 @@ class Timeline:
         return found
 
     def continues(self, older: Manifest, newer: Manifest) -> bool:
-        """Whether a backup and the one after it have the same history. Reads no other backup. Raises `KEY_UNAVAILABLE`."""
+        """Whether a backup and the one after it have the same history. Reads no other backup. Raises `KeyUnavailable`."""
         if older.lineage != newer.lineage:
             return False
         if older is not newer and (comparison := newer.comparison) and comparison.outcome is Outcome.REVERTED:

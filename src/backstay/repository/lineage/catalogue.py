@@ -105,10 +105,10 @@ class Catalogue:
         return found
 
     def of_cluster(self, cluster: str) -> tuple[Manifest, ...]:
-        """The backups of `cluster`, or all if it is empty. Raises `POINT_NOT_FOUND` if only other clusters have backups."""
+        """The backups of `cluster`, or all if it is empty. Raises `PointNotFound` if only other clusters have backups."""
         found = tuple(point for point in self.points if cluster in ("", point.cluster))
         if others := self.others_than(cluster) if not found else "":
-            raise errors.POINT_NOT_FOUND.error(
+            raise errors.PointNotFound(
                 f"the repository has no backup of a cluster called `{cluster}`",
                 why=f"it has backups of {others}",
                 next_step="with --cluster, give the name of a cluster that has backups",
@@ -317,7 +317,7 @@ def is_authorized(repository: Repository, manifest: Manifest) -> bool:
 
     A writer must not sign anything after its revocation, and only maintainers may sign maintenance.
 
-    Raises `REPOSITORY_ROLLED_BACK` if an allowed manifest names a trust document that does not exist: somebody may have deleted
+    Raises `RepositoryRolledBack` if an allowed manifest names a trust document that does not exist: somebody may have deleted
     that document to undo a revocation. A manifest by an untrusted writer is not evidence of this.
     """
     if not _is_trusted(repository, manifest):
@@ -355,14 +355,14 @@ def _require_follows(repository: Repository, before: Manifest | None, manifest: 
     if repository.trust.writer(manifest.writer) is None:
         repository.look_for_trust(manifest.trust)  # the writer may have been admitted a moment ago
     if repository.trust.writer(manifest.writer) is None:
-        raise errors.SIGNATURE_WRONG.error(
+        raise errors.SignatureWrong(
             f"`{manifest.where}` is signed by a key that the repository does not trust",
             where=manifest.where,
             why=f"the key is {manifest.writer}",
         )
     wanted = "" if manifest.sequence == 1 else before.sha256 if before is not None else manifest.previous
     if manifest.previous != wanted:
-        raise errors.CHAIN_BROKEN.error(
+        raise errors.ChainBroken(
             f"the signed list of backups is broken: its entry `{manifest.where}` does not continue the entry before it",
             where=manifest.where,
             why="each entry must contain the hash of the previous entry, but this entry contains a different hash",
@@ -392,11 +392,11 @@ def without_lost_history(repository: Repository, point: Manifest) -> Manifest:
 
 
 def facts_of(repository: Repository, manifest: Manifest) -> PointFacts:
-    """The facts of a point; a state-only point has no history. Raises `KEY_UNAVAILABLE`, `OBJECT_DAMAGED`."""
+    """The facts of a point; a state-only point has no history. Raises `KeyUnavailable`, `ObjectDamaged`."""
     try:
         facts = open_facts(manifest, repository.id, repository.key_of)
     except errors.KeyUnavailable as problem:
-        raise errors.KEY_UNAVAILABLE.error(
+        raise errors.KeyUnavailable(
             f"the backup of {moment_text(manifest.time, SystemClock().now())} UTC needs a secret key, such as operator.key",
             where=problem.where,
             why=problem.why,
@@ -422,7 +422,7 @@ DAMAGE = (*BROKEN, errors.ObjectMissing, errors.RepositoryNewer)
 
 def _absent(lineage: str, sequence: int) -> errors.BackstayError:
     where = object_names.manifest(lineage, sequence)
-    return errors.CHAIN_BROKEN.error(
+    return errors.ChainBroken(
         f"the signed list of backups has a gap: `{where}` is missing, although later entries exist", where=where
     )
 

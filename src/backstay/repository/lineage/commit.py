@@ -94,22 +94,20 @@ def put_run(store: BlobStore, name: str, content: Content, size: int) -> None:
 
 
 def require_runs(store: BlobStore, runs: tuple[RunReference, ...]) -> None:
-    """Check the size of each run in the storage. Raises `OBJECT_MISSING`, `OBJECT_DAMAGED`."""
+    """Check the size of each run in the storage. Raises `ObjectMissing`, `ObjectDamaged`."""
     for run in runs:
         try:
             size = store.stat(run.name).size
         except errors.BlobNotFound as problem:
-            raise errors.OBJECT_MISSING.error(
+            raise errors.ObjectMissing(
                 f"the storage has lost `{run.name}`, which backstay wrote", where=store.location
             ) from problem
         if size != run.size:
-            raise errors.OBJECT_DAMAGED.error(
-                f"`{run.name}` has {size} bytes instead of {run.size}", where=store.location
-            )
+            raise errors.ObjectDamaged(f"`{run.name}` has {size} bytes instead of {run.size}", where=store.location)
 
 
 def require_seen(repository: Repository, lineage: str, sequence: int, sha256: str) -> bool:
-    """Raise `REPOSITORY_ROLLED_BACK` if a manifest that this host has seen is missing or different.
+    """Raise `RepositoryRolledBack` if a manifest that this host has seen is missing or different.
 
     Returns False if it is missing because a sweep has removed it, or if it was written off.
     """
@@ -124,7 +122,7 @@ def require_seen(repository: Repository, lineage: str, sequence: int, sha256: st
         return False
     if not found and _is_below_floor(repository, lineage, sequence):
         return False
-    raise errors.REPOSITORY_ROLLED_BACK.error(
+    raise errors.RepositoryRolledBack(
         f"somebody changed `{name}` after this host had read the file"
         if found
         else f"somebody deleted `{name}` after this host had read the file",
@@ -143,7 +141,7 @@ def _is_below_floor(repository: Repository, lineage: str, sequence: int) -> bool
 def read_following(repository: Repository, lineage: str, since: int) -> tuple[Manifest, ...]:
     """The manifests after number `since`, without those of revoked writers.
 
-    Raises `REPOSITORY_NEWER`, and `OvertakenError` if a manifest was removed by a sweep or cannot be read.
+    Raises `RepositoryNewer`, and `OvertakenError` if a manifest was removed by a sweep or cannot be read.
     """
     read = (
         _read_or_overtaken(repository, lineage, sequence)
@@ -163,7 +161,7 @@ def commit(
     """Create `draft` under the next free number of its lineage.
 
     `since` is the newest number that the caller has read. `meanwhile` is called with every later manifest, and raises
-    `OvertakenError` if the draft is no longer right. Raises `COMMIT_LOST`, and `OvertakenError` if the number was free only because
+    `OvertakenError` if the draft is no longer right. Raises `CommitLost`, and `OvertakenError` if the number was free only because
     a sweep had removed its manifest.
     """
     taken = 0
@@ -185,7 +183,7 @@ def commit(
             _require_followed(repository, manifest)
             return manifest
         taken = number + 1
-    raise errors.COMMIT_LOST.error(
+    raise errors.CommitLost(
         f"nothing was changed: at each of {ATTEMPTS} attempts, another host changed the repository first",
         where=f"{object_names.MANIFESTS}{draft.lineage}",
     )

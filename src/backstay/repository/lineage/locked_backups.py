@@ -20,7 +20,7 @@ from backstay.text.escapes import escaped
 
 
 def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: str = "") -> errors.BackstayError:
-    """The `KEY_UNAVAILABLE` of a search that has reached the backup `locked`, or the archive after it.
+    """The `KeyUnavailable` of a search that has reached the backup `locked`, or the archive after it.
 
     `purpose` completes "needs a key to". `at` is the value of --at for the best answer of the readable backups.
     """
@@ -29,7 +29,7 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
     if writer is not None and writer.label and SystemClock().now() - locked.time < timedelta(days=1):
         why += escaped(f"; {writer.label} has made it, and reads its own last day without a key")
     without = f"; with `{fragment('--at {}', at)}`, the command reads only what this host can decrypt" if at else ""
-    return errors.KEY_UNAVAILABLE.error(
+    return errors.KeyUnavailable(
         f"the command needs a secret key to {purpose}",
         where=locked.where,
         why=why + without,

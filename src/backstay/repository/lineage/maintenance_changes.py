@@ -123,7 +123,7 @@ def encode_change(change: Change) -> dict[str, Any]:
 
 
 def decode_change(kind: str, sequence: int, fields: Fields) -> Change:
-    """The change in manifest number `sequence`. Raises `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
+    """The change in manifest number `sequence`. Raises `ObjectDamaged`, `RepositoryNewer`."""
     change: Change
     if kind == MERGE:
         change = Merge(tuple(_row(row) for row in fields.objects("rows")))

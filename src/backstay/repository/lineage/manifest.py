@@ -201,10 +201,10 @@ class Manifest:
 
 
 def require_cluster(name: str) -> str:
-    """Return `name`, or raise `USAGE` if it is not a valid name of a cluster."""
+    """Return `name`, or raise `Usage` if it is not a valid name of a cluster."""
     if not _CLUSTER.fullmatch(name):
         better = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._")[:63]
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{name[:100]}` cannot be the name of a cluster",
             why="a name has up to 63 letters, digits, `.`, `_` and `-`, and begins with a letter or a digit",
             next_step=f"use the name {better}" if better else "",
@@ -220,7 +220,7 @@ def seal_facts(facts: PointFacts, repository: str, epoch: EpochKey | None, salt:
 
 
 def open_facts(manifest: Manifest, repository: str, keys: Keys) -> PointFacts:
-    """Open the private part. Raises `KEY_UNAVAILABLE`, `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
+    """Open the private part. Raises `KeyUnavailable`, `ObjectDamaged`, `RepositoryNewer`."""
     where, data = manifest.where, manifest.sealed
     header = decode_header(data, where)
     trailer = decode_trailer(data[-TRAILER_SIZE:], len(data), where)
@@ -260,7 +260,7 @@ def encode_manifest(manifest: Manifest, repository: str, key: SigningKey) -> byt
 def decode_manifest(
     data: bytes, lineage: str, sequence: int, repository: str, sha256: str, *, is_checked: bool = False
 ) -> Manifest:
-    """The manifest in `data`. Raises `SIGNATURE_WRONG`, `CHAIN_BROKEN`, `OBJECT_DAMAGED`, `REPOSITORY_NEWER`.
+    """The manifest in `data`. Raises `SignatureWrong`, `ChainBroken`, `ObjectDamaged`, `RepositoryNewer`.
 
     `is_checked` tells that the signature of the same bytes was checked before (see `signature_cache`). The caller must check
     whether `writer` was allowed to sign it (see `catalogue`).
@@ -269,13 +269,13 @@ def decode_manifest(
     document = read_document(data, where, parse=parse_manifest, is_checked=is_checked)
     fields = open_document(document.fields, "manifest", where, repository)
     if fields.text("lineage", object_names.LINEAGE) != lineage or fields.number("sequence", 1) != sequence:
-        raise errors.CHAIN_BROKEN.error(
+        raise errors.ChainBroken(
             f"`{where}` has the content of another file, so somebody renamed or replaced it", where=where
         )
     parent = fields.optional_object("parent")
     kind = fields.text("kind", "[a-z-]{1,40}")
     if kind != BACKUP and kind not in KINDS.values():
-        raise errors.REPOSITORY_NEWER.error(
+        raise errors.RepositoryNewer(
             f"this release of backstay cannot read `{where}`",
             where=where,
             why=f"the file has the unknown kind `{kind}`",
@@ -308,7 +308,7 @@ def decode_manifest(
 
 
 def _check_runs(manifest: Manifest) -> None:
-    """Raise `OBJECT_DAMAGED` if the runs do not fit the kind of the manifest."""
+    """Raise `ObjectDamaged` if the runs do not fit the kind of the manifest."""
     where = manifest.where
     kinds = list(map(_KIND, manifest.runs))
     if manifest.change is not None:

@@ -26,7 +26,7 @@ NO_FACTS = PublicFacts()
 
 
 def decode_public_facts(fields: Fields) -> PublicFacts:
-    """The facts among the `fields` of a manifest of format 2. Raises `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
+    """The facts among the `fields` of a manifest of format 2. Raises `ObjectDamaged`, `RepositoryNewer`."""
     facts = decode_fields(PublicFacts, fields)
     if facts.comparison is not None and not _OPTIONAL_ID.fullmatch(facts.comparison.other):
         raise damaged(fields.where, "its comparison does not name a backup")

@@ -76,7 +76,7 @@ def parse_manifest(data: bytes, where: str) -> dict[str, Any]:
 
 
 def runs_in(fields: Fields) -> tuple[RunReference, ...]:
-    """The field `runs`. Raises `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
+    """The field `runs`. Raises `ObjectDamaged`, `RepositoryNewer`."""
     return _read(fields, "runs", _run)
 
 

@@ -43,7 +43,7 @@ def read_notes[Note: Dated](
     """Pairs of object name and note, oldest first: the notes of this kind below `prefix` whose object names match `name`.
 
     `decode` gets the fields and the label of the signer. Notes that are damaged, untrusted or deleted meanwhile are left out; the
-    storage's own errors are raised. So is `REPOSITORY_NEWER`: if a newer tag were left out, its name would mean an older backup.
+    storage's own errors are raised. So is `RepositoryNewer`: if a newer tag were left out, its name would mean an older backup.
     """
 
     def signed_note(where: str, data: bytes) -> tuple[str, Note | None]:

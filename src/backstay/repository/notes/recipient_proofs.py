@@ -92,7 +92,7 @@ def _prove(
         return EpochProof(
             epoch,
             False,
-            "the repository has no key file for it" if problem.kind is errors.OBJECT_MISSING else str(problem),
+            "the repository has no key file for it" if isinstance(problem, errors.ObjectMissing) else str(problem),
         )
     return EpochProof(epoch, True)
 
@@ -102,9 +102,9 @@ def _only(key: EpochKey) -> Keys:
 
 
 def put_proof(repository: Repository, proof: KeyProof, key: SigningKey, entropy: Entropy) -> None:
-    """Store a proof. Raises `SIGNING_KEY_INVALID` for a key that the repository does not trust."""
+    """Store a proof. Raises `SigningKeyInvalid` for a key that the repository does not trust."""
     if _signer(repository, key.public) is None:
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "cannot store the result of the decryption test: the repository does not trust the signing key",
             where=repository.store.location,
             why=f"the result must be signed by a trusted host or by the root key, but the signing key in use is {key.public}",

@@ -46,9 +46,9 @@ def is_tag(text: str) -> bool:
 
 
 def require_tag(text: str) -> str:
-    """Return `text`, or raise `USAGE` if it is not a valid tag."""
+    """Return `text`, or raise `Usage` if it is not a valid tag."""
     if not is_tag(text):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` cannot be a tag",
             why="a tag has up to 63 characters: letters, digits, `.`, `_`, `+` and `-`. It must begin with a letter or `_`. "
             "It must not be `latest` or `before-delete`, and must not look like the id of a backup",
@@ -65,10 +65,10 @@ def put_tag(
     now: datetime,
     entropy: Entropy,
 ) -> Tag:
-    """Give `points` a tag. Raises `USAGE`, and `SIGNING_KEY_INVALID` for a key that the repository does not trust."""
+    """Give `points` a tag. Raises `Usage`, and `SigningKeyInvalid` for a key that the repository does not trust."""
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "the repository does not trust the signing key of this host",
             where=repository.store.location,
             why=f"the key is {key.public}",

@@ -23,7 +23,7 @@ _SHOWN = 5
 def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) -> State:
     """The last state in which the key `name` exists and is not Terminating. With `only_backups`, it is that of a backup.
 
-    Raises `POINT_NOT_FOUND`, `KEY_UNAVAILABLE`, and the errors of reading.
+    Raises `PointNotFound`, `KeyUnavailable`, and the errors of reading.
     """
     key = name.encode("utf-8", "surrogateescape")
     versions = KeyHistory(timeline, key).versions(only_backups=only_backups)
@@ -42,7 +42,7 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
         else:
             return state._replace(doubt=_doubt(timeline, name, item, state))
     if terminating is not None:
-        raise errors.POINT_NOT_FOUND.error(
+        raise errors.PointNotFound(
             f"the repository has no state from before the deletion of `{name}`",
             why=f"every stored version of the object is already Terminating, since revision {terminating.mod_revision} or "
             "earlier",
@@ -51,7 +51,7 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
                 "choose a backup from `backstay list REPO`"
             ),
         )
-    raise errors.POINT_NOT_FOUND.error(
+    raise errors.PointNotFound(
         f"no backup contains the key `{name}`",
         next_step=advice("check the name of the key: `backstay keys REPO` lists the keys of the newest saved state"),
     )
@@ -88,7 +88,7 @@ def _not_deleted(timeline: Timeline, name: str, item: KeyValue, *, only_backups:
         why += "; its value is encrypted or damaged, so the object may be Terminating"
     if not only_backups and timeline.has_archive and (problem := timeline.newest().problem) is not None:
         why += f"; newer changes cannot be read: {problem}"
-    return errors.POINT_NOT_FOUND.error(
+    return errors.PointNotFound(
         f"the repository shows no deletion of the key `{name}`",
         why=why,
         next_step="restore the newest backup with `--at latest`",
@@ -106,7 +106,7 @@ def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Ve
     step = "choose a time before the deletion; `backstay kube history` with --encryption-config shows when it began"
     if 1 in states:
         step += f"; `{fragment('--at {}', states[1])}` is certainly before it"
-    return errors.POINT_NOT_FOUND.error(
+    return errors.PointNotFound(
         f"backstay cannot tell when the deletion of `{name}` began",
         why="a deletion begins when the object becomes Terminating. backstay cannot see when that happened, because these "
         f"versions of the object are encrypted or damaged: {listed}",

@@ -76,7 +76,7 @@ class CompanionSet:
         return digest.hexdigest()
 
     def entries(self) -> Iterator[BucketElement]:
-        """The elements of the run, in order. Raises `RECIPIENT_INVALID`, `ENCRYPTION_FAILED`."""
+        """The elements of the run, in order. Raises `RecipientInvalid`, `EncryptionFailed`."""
         about = {"layouts": list(self.layouts), "recipients": list(self.recipients)}
         yield BucketElement(ABOUT, b"", json.dumps(about, sort_keys=True, separators=(",", ":")).encode())
         sealing = companion_recipients(self.recipients)
@@ -132,7 +132,7 @@ class Listing:
 
 
 def companions_of(point: PointReader) -> Listing | None:
-    """The companions of a point; None if it has no companions. Raises `OBJECT_DAMAGED`, `OBJECT_MISSING`."""
+    """The companions of a point; None if it has no companions. Raises `ObjectDamaged`, `ObjectMissing`."""
     reference = _reference(point)
     if reference is None:
         return None
@@ -153,7 +153,7 @@ def companions_of(point: PointReader) -> Listing | None:
 def contents_of(point: PointReader, listing: Listing, identities: Sequence[AgeIdentity]) -> Iterator[CompanionFile]:
     """Every file with its content, in the order of paths. `identities` decrypt sealed contents.
 
-    Raises `COMPANIONS_SEALED` if no identity can decrypt them, and `OBJECT_DAMAGED` if a file differs from its listing.
+    Raises `CompanionsSealed` if no identity can decrypt them, and `ObjectDamaged` if a file differs from its listing.
     """
     reference = _reference(point)
     assert reference is not None
@@ -179,10 +179,10 @@ def _reference(point: PointReader) -> RunReference | None:
 
 
 def companion_recipients(texts: Sequence[str]) -> AgeRecipients | None:
-    """The age recipients in `texts`, who alone can read the contents; None without `texts`. Raises `RECIPIENT_INVALID`."""
+    """The age recipients in `texts`, who alone can read the contents; None without `texts`. Raises `RecipientInvalid`."""
     for text in texts:
         if not text.startswith("age1"):
-            raise errors.RECIPIENT_INVALID.error(
+            raise errors.RecipientInvalid(
                 "the files of --with-companions can be encrypted only to age keys",
                 why=f"`{text[:60]}` does not begin with `age1`",
                 next_step="give an age public key: `age1...`",
@@ -197,7 +197,7 @@ def _opened(sealed: bytes, identities: Sequence[AgeIdentity], point: PointReader
         content = identity.decrypt(sealed)
         if content is not None:
             return content
-    raise errors.COMPANIONS_SEALED.error(
+    raise errors.CompanionsSealed(
         "none of the given identities can decrypt the certificates and other files in this backup",
         where=point.manifest.where,
         next_step=advice(

@@ -101,7 +101,7 @@ def newest_lineage(repository: Repository, cluster: str, cluster_id: str) -> str
 
     `cluster_id` is etcd's, if it is known: two clusters may have been given the same name.
 
-    Raises `REPOSITORY_ROLLED_BACK` and `REPOSITORY_NEWER`. Other damage of old backups does not prevent a new backup.
+    Raises `RepositoryRolledBack` and `RepositoryNewer`. Other damage of old backups does not prevent a new backup.
     """
     catalogue = read_catalogue(repository)
     for problem in catalogue.damage:

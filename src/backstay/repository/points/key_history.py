@@ -31,7 +31,7 @@ class Version(NamedTuple):
 class KeyHistory:
     """The versions of one key. Each run is read only once, because backups share most of their runs.
 
-    All methods raise the errors of reading, and `KEY_UNAVAILABLE`.
+    All methods raise the errors of reading, and `KeyUnavailable`.
     """
 
     def __init__(self, timeline: Timeline, key: bytes) -> None:

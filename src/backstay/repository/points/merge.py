@@ -28,12 +28,12 @@ class CompactionRule:
 
 
 def merged(runs: Iterable[Iterable[StoredRecord]]) -> Iterator[StoredRecord]:
-    """The records of all runs in the order of keys, without duplicates. Raises `CHAIN_BROKEN` if two runs contradict each other."""
+    """The records of all runs in the order of keys, without duplicates. Raises `ChainBroken` if two runs contradict each other."""
     previous: StoredRecord | None = None
     for record in heapq.merge(*runs):
         if previous is not None and previous.main == record.main and previous[:3] == record[:3]:
             if previous != record:
-                raise errors.CHAIN_BROKEN.error(
+                raise errors.ChainBroken(
                     "two files of the repository have different data for the same revision",
                     where=f"revision {record.main}",
                     why="the files may come from different clusters, or from before and after a restore",

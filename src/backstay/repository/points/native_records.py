@@ -80,7 +80,7 @@ def sorted_point(
     """Merge the runs of `point`, check their digest if `is_digested`, and keep the records up to `until`.
 
     Records that do not fit in memory are in a temporary file in the directory `spill`, which `stack` closes. Raises the errors of
-    reading runs, and `POINT_UNPROVEN`.
+    reading runs, and `PointUnproven`.
     """
     with translated(spill):
         size = point.facts.file.size

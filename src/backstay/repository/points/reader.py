@@ -32,7 +32,7 @@ RESTORED_CLASSES = (*_CHAIN, ObjectClass.HISTORY, ObjectClass.ENTRIES)
 class PointReader:
     """An opened point. A merged run is read only if the runs that it replaced are gone.
 
-    Raises `KEY_UNAVAILABLE`, `OBJECT_MISSING`, `OBJECT_DAMAGED`.
+    Raises `KeyUnavailable`, `ObjectMissing`, `ObjectDamaged`.
     """
 
     has_digest = True
@@ -64,10 +64,10 @@ class PointReader:
         return self.facts.revision
 
     def require_revision(self, revision: int | None) -> None:
-        """Raise `POINT_NOT_FOUND` unless the records make up the whole state at `revision`. None is the backup itself."""
+        """Raise `PointNotFound` unless the records make up the whole state at `revision`. None is the backup itself."""
         oldest = max(1, self.facts.compact_revision)
         if revision is not None and not oldest <= revision <= self.newest_revision:
-            raise errors.POINT_NOT_FOUND.error(
+            raise errors.PointNotFound(
                 f"the backup {self.manifest.id} does not contain revision {revision}",
                 why=f"it contains the revisions {oldest} to {self.newest_revision}",
             )
@@ -95,7 +95,7 @@ class PointReader:
             self._store = unwatched
 
     def run(self, reference: RunReference) -> RunReader:
-        """Open a run of the point. Raises `CHAIN_BROKEN` for a run of another lineage."""
+        """Open a run of the point. Raises `ChainBroken` for a run of another lineage."""
         reader = RunReader(
             self._store,
             reference.name,
@@ -107,14 +107,14 @@ class PointReader:
             on_damage=self._repository.damage_reports.add,
         )
         if reader.footer.lineage != self.manifest.lineage:
-            raise errors.CHAIN_BROKEN.error(
+            raise errors.ChainBroken(
                 f"the backup {self.manifest.id} is damaged: its file `{reference.name}` belongs to another series of backups",
                 where=self.manifest.where,
             )
         return reader
 
     def everything(self) -> Iterator[StoredRecord]:
-        """All records of the source, in the order of keys. Raises `POINT_UNPROVEN` at the end if their digest is wrong.
+        """All records of the source, in the order of keys. Raises `PointUnproven` at the end if their digest is wrong.
 
         A state-only point has only the records of its state.
         """
@@ -134,7 +134,7 @@ class PointReader:
         return self._proven(records, self.facts.state_digest, "state", with_tombstones=False)
 
     def proven_revisions(self) -> int:
-        """Read all records, and count the revisions above the compact revision. Raises `POINT_UNPROVEN`."""
+        """Read all records, and count the revisions above the compact revision. Raises `PointUnproven`."""
         floor = max(self.facts.compact_revision, 1)
         return len({record.main for record in self.everything() if record.main > floor})
 
@@ -152,7 +152,7 @@ class PointReader:
         return None
 
     def entries(self) -> Iterator[BucketElement]:
-        """The elements of all buckets except `key`. Raises `POINT_UNPROVEN` before the first element if their digest is wrong."""
+        """The elements of all buckets except `key`. Raises `PointUnproven` before the first element if their digest is wrong."""
         for reference in self.manifest.of_kind(ObjectClass.ENTRIES):
             reader = self.run(reference)
             if reader.plain_sha256() != self.facts.entries_digest:
@@ -162,7 +162,7 @@ class PointReader:
             yield from reader.entries()
 
     def chain(self) -> list[RunReader]:
-        """The base and the state runs that continue it. Raises `POINT_UNPROVEN` if they do not fit together."""
+        """The base and the state runs that continue it. Raises `PointUnproven` if they do not fit together."""
         readers = [self.run(run) for run in self.manifest.of_kind(*_CHAIN)]
         self._check_chain(readers)
         for reader in readers:
@@ -203,13 +203,13 @@ class PointReader:
         self._require(total.text, wanted, what)
 
     def require_revisions(self, found: int) -> None:
-        """Raise `POINT_UNPROVEN` unless each revision above the compact revision has a record. `found` of them have one."""
+        """Raise `PointUnproven` unless each revision above the compact revision has a record. `found` of them have one."""
         floor = max(self.facts.compact_revision, 1)
         if (missing := self.facts.revision - floor - found) > 0:
             raise self._unproven(f"number of revisions that are missing after revision {floor}: {missing}")
 
     def require_digest(self, found: str, *, is_state: bool = False) -> None:
-        """Raise `POINT_UNPROVEN` unless `found` is the digest of `everything`, or with `is_state` that of `state`."""
+        """Raise `PointUnproven` unless `found` is the digest of `everything`, or with `is_state` that of `state`."""
         if is_state or self.manifest.is_state_only:
             self._require(found, self.facts.state_digest, "state")
         else:
@@ -222,7 +222,7 @@ class PointReader:
             )
 
     def _unproven(self, why: str) -> errors.BackstayError:
-        return errors.POINT_UNPROVEN.error(
+        return errors.PointUnproven(
             f"the backup {self.manifest.id} cannot be read completely", where=self.manifest.where, why=why
         )
 
@@ -245,7 +245,7 @@ class VerifyingReader(PointReader):
         yield from self._proven(records, self.facts.records_digest, "records")
 
     def _proving_state(self, chain: list[RunReader]) -> Iterator[StoredRecord]:
-        """All records of `chain`. Raises `POINT_UNPROVEN` at the end if the digest of their state is wrong."""
+        """All records of `chain`. Raises `PointUnproven` at the end if the digest of their state is wrong."""
         total, vanished = DigestSum(), vanished_records(chain)
         for _, versions in groupby(merge.merged(reader.records() for reader in chain), attrgetter("key")):
             for newest in versions:

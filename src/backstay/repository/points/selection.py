@@ -75,10 +75,10 @@ def choose(
 
     A caller that has the `timeline` of these points passes it, so that the archive is read only once.
 
-    Raises `POINT_NOT_FOUND`, `USAGE`, and `KEY_UNAVAILABLE` where an identity is needed.
+    Raises `PointNotFound`, `Usage`, and `KeyUnavailable` where an identity is needed.
     """
     if not points:
-        raise errors.POINT_NOT_FOUND.error(
+        raise errors.PointNotFound(
             "the repository has no backups yet", next_step=advice("make a backup with `backstay backup REPO`")
         )
     timeline = (timeline or Timeline(repository, points)) if within_history else None
@@ -156,14 +156,14 @@ def _named(
         named = f"{wanted} ({meant})" if span.length else meant
         return _at_time(repository, points, named, span, timeline, now)
     if similar := difflib.get_close_matches(wanted.lower(), _WORDS, n=1, cutoff=0.8):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"no {'' if locked is None else 'readable '}backup has the name `{wanted}`",
             next_step=f"did you mean `{similar[0]}`?"
             + ("" if locked is None else " If it is a tag, add --identity FILE"),
         )
     if locked is not None:
         raise key_needed(repository, locked, f"look for the tag `{wanted}`")
-    raise errors.USAGE.error(
+    raise errors.Usage(
         f"no backup has the name `{wanted}`",
         next_step=advice(
             "write `latest`, `latest~1` for the second newest backup, a tag or an id from "
@@ -175,7 +175,7 @@ def _named(
 def _earlier(points: Sequence[Manifest], count: int) -> State:
     """The point `count` points before the newest."""
     if count >= len(points):
-        raise errors.POINT_NOT_FOUND.error(
+        raise errors.PointNotFound(
             f"the repository has only {len(points)} {'backup' if len(points) == 1 else 'backups'}",
             why=f"`latest~{count}` needs at least {count + 1} backups",
         )
@@ -183,10 +183,10 @@ def _earlier(points: Sequence[Manifest], count: int) -> State:
 
 
 def _of_one_cluster(points: Sequence[Manifest]) -> Sequence[Manifest]:
-    """Return `points`, or raise `USAGE` if they belong to several clusters."""
+    """Return `points`, or raise `Usage` if they belong to several clusters."""
     clusters = sorted({point.cluster for point in points})
     if len(clusters) > 1:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the repository has backups of {len(clusters)} clusters, so you must choose a cluster",
             why=", ".join(clusters[:_MOST_NAMED]),
             next_step="add --cluster NAME, or give the id of a backup",
@@ -267,7 +267,7 @@ def _span(wanted: str, read: Callable[[str], Span | None] = read_time) -> Span |
     try:
         return read(wanted)
     except ValueError as problem:
-        raise errors.USAGE.error(f"`{wanted}` is not a valid time", why=str(problem)) from problem
+        raise errors.Usage(f"`{wanted}` is not a valid time", why=str(problem)) from problem
 
 
 def _at_time(
@@ -335,7 +335,7 @@ def _in_archive(
     if not step and not problem and after is None and span.begin <= now <= span.begin + _SOON:
         step = "wait ten seconds and try again: the newest changes are still on their way into the archive"
     other_time = f"choose one of these times: `{fragment('--at {}', near[0])}`"
-    raise errors.POINT_NOT_FOUND.error(
+    raise errors.PointNotFound(
         f"neither a backup nor the archive covers the time {wanted}",
         why=f"nearest: {', '.join(near)}{problem}",
         next_step=step or (f"{other_time}; or {_BACK_UP}" if problem else other_time),
@@ -370,7 +370,7 @@ def _in_branch(timeline: Timeline | None, points: Sequence[Manifest], revision: 
         return state
     if timeline is not None and timeline.missing_key is not None:
         raise timeline.missing_key
-    raise errors.POINT_NOT_FOUND.error(
+    raise errors.PointNotFound(
         f"the archive has no branch `{file_id}` that contains revision {revision}",
         next_step=advice("list the branches with `backstay list REPO --archive`"),
     )
@@ -380,13 +380,13 @@ def _require_unambiguous(found: Sequence[State], revision: int) -> None:
     """Raise an error if several of the states that were `found` have this revision."""
     if len({state.point.id for state in found}) < len(found):
         addresses = (fragment("--at {}", state.address(names_file=True)) for state in found)
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"revision {revision} is ambiguous, because the archive is forked and its branches contain different changes",
             next_step="specify one of them: " + " or ".join(f"`{address}`" for address in addresses),
         )
     if len(found) > 1:
         several = ", ".join(f"{state.point.id} of {state.point.cluster}" for state in found[-_SHOWN:])
-        raise errors.POINT_NOT_FOUND.error(
+        raise errors.PointNotFound(
             f"revision {revision} is ambiguous: it occurs more than once in the repository, for example before and after a restore",
             why=several,
             next_step=f"write the id of a backup and the revision, for example {found[-1].point.id}@{revision}",
@@ -422,11 +422,11 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     if revision in _SECONDS:
         meant = f"before {time_of(revision + 1):%Y-%m-%dT%H:%M:%S}Z"  # needs no backup in this very second
         step = f"if this number is a time in seconds, write `{fragment('--at {}', meant)}`"
-    raise errors.POINT_NOT_FOUND.error(
+    raise errors.PointNotFound(
         f"there is no backup of revision {revision}", why=f"nearest: {near}{problem}", next_step=step
     )
 
 
 def _not_found(what: str, near: Sequence[Manifest], next_step: str = "") -> errors.BackstayError:
     nearest = ", ".join(f"{manifest.id} of {manifest.time:%Y-%m-%dT%H:%M:%S}Z" for manifest in near)
-    return errors.POINT_NOT_FOUND.error(what, why=f"nearest: {nearest}", next_step=next_step)
+    return errors.PointNotFound(what, why=f"nearest: {nearest}", next_step=next_step)

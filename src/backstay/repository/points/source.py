@@ -40,7 +40,7 @@ class RecordSource(Protocol):
         ...
 
     def require_unchanged(self) -> None:
-        """Raise `SOURCE_CHANGED` if the data that was read so far may be a mixture of old and new bytes."""
+        """Raise `SourceChanged` if the data that was read so far may be a mixture of old and new bytes."""
         ...
 
     def elements(self, start: int = 0) -> Iterable[Element]:

@@ -46,8 +46,8 @@ def back_up(
 ) -> CommittedPoint:
     """Make a point of `source`.
 
-    Raises `USAGE` for an invalid name of a cluster, `REPOSITORY_ROLLED_BACK`, `COMMIT_LOST`, `OBJECT_MISSING`,
-    `OBJECT_DAMAGED` if the store lost or changed runs, and the store's own errors. After an error, the point does not exist, with
+    Raises `Usage` for an invalid name of a cluster, `RepositoryRolledBack`, `CommitLost`, `ObjectMissing`,
+    `ObjectDamaged` if the store lost or changed runs, and the store's own errors. After an error, the point does not exist, with
     one exception: if the store committed the point but its answer was lost, the point exists and is complete.
     """
     require_cluster(draft.cluster)
@@ -61,7 +61,7 @@ def back_up(
             return _back_up(repository, source, classification, draft, memory, writer)
         except OvertakenError as problem:
             why = str(problem)
-    raise errors.COMMIT_LOST.error(
+    raise errors.CommitLost(
         "the new backup could not be added to the list of backups",
         where=repository.store.location,
         why=why,

@@ -105,7 +105,7 @@ def encode_memory(memory: WriterMemory) -> Iterator[bytes]:
 
 
 def decode_memory(data: bytes | BinaryIO, where: str) -> WriterMemory:
-    """Decode the bytes that `encode_memory` wrote. Raises `STATE_UNUSABLE`."""
+    """Decode the bytes that `encode_memory` wrote. Raises `StateUnusable`."""
     try:
         with open_packed(data) as content:
             fields = Fields(parse_object(content.readline(_LONGEST_LINE).removesuffix(b"\n"), where), where)
@@ -137,7 +137,7 @@ def decode_memory(data: bytes | BinaryIO, where: str) -> WriterMemory:
 
 
 def decode_revision(data: BinaryIO, where: str) -> int:
-    """The revision in the file of a `WriterMemory`. Reads only the first line of the file. Raises `STATE_UNUSABLE`."""
+    """The revision in the file of a `WriterMemory`. Reads only the first line of the file. Raises `StateUnusable`."""
     try:
         with open_packed(data) as content:
             line = content.readline(_LONGEST_LINE).removesuffix(b"\n")
@@ -147,7 +147,7 @@ def decode_revision(data: BinaryIO, where: str) -> int:
 
 
 def decode_based_at(data: BinaryIO, where: str) -> datetime:
-    """The time of the last full backup, from the first line of the file of a `WriterMemory`. Raises `STATE_UNUSABLE`."""
+    """The time of the last full backup, from the first line of the file of a `WriterMemory`. Raises `StateUnusable`."""
     try:
         with open_packed(data) as content:
             line = content.readline(_LONGEST_LINE).removesuffix(b"\n")
@@ -214,7 +214,7 @@ def vanished_since(
 
 
 def _unreadable(where: str, problem: Exception) -> errors.BackstayError:
-    return errors.STATE_UNUSABLE.error(
+    return errors.StateUnusable(
         "cannot read the file in which this host remembers its last backup",
         where=where,
         why=str(problem),

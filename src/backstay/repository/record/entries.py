@@ -110,7 +110,7 @@ def encode_entry(entry: Entry) -> dict[str, Any]:
 
 
 def decode_entry(fields: Fields) -> Entry:
-    """The reverse of `encode_entry`. Raises `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
+    """The reverse of `encode_entry`. Raises `ObjectDamaged`, `RepositoryNewer`."""
     entry = decode_fields(Entry, fields)
     if (entry.milliseconds or 0) > LONGEST_DURATION:
         raise damaged(fields.where, "its field `milliseconds` has an invalid value")

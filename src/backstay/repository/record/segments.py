@@ -6,7 +6,7 @@
 Hosts only add files, so they need no lock and no right to delete. Whoever appends also merges four segments of one level into one
 of the next level, as a log-structured merge tree does. So a year of hourly backups is read with about twenty requests. A merged
 segment names the segments that it covers: readers skip those, and a sweep deletes them. So a merge copies each entry as it is
-stored, with the fields that only a later release understands. A segment with an unknown feature raises `REPOSITORY_NEWER`.
+stored, with the fields that only a later release understands. A segment with an unknown feature raises `RepositoryNewer`.
 """
 
 import hashlib
@@ -78,7 +78,7 @@ class _Segment(NamedTuple):
 def append(repository: Repository, cluster: str, entries: Iterable[Entry], key: SigningKey) -> None:
     """Store `entries` as one segment. Those without a host get the label of `key`.
 
-    Raises `SIGNING_KEY_INVALID`, and the errors of the storage.
+    Raises `SigningKeyInvalid`, and the errors of the storage.
     """
     _append(repository, cluster, map(encode_entry, entries), key)
 
@@ -86,7 +86,7 @@ def append(repository: Repository, cluster: str, entries: Iterable[Entry], key: 
 def _append(repository: Repository, cluster: str, entries: Iterable[Mapping[str, Any]], key: SigningKey) -> None:
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
-        raise errors.SIGNING_KEY_INVALID.error("the repository does not trust the signing key of this host")
+        raise errors.SigningKeyInvalid("the repository does not trust the signing key of this host")
     files = _list(repository, _directory(cluster))
     own = [{"host": writer.label, **entry} for entry in entries]
     number = files[-1].number + 1 if files else 1

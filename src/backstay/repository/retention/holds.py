@@ -107,7 +107,7 @@ def put_hold(
 ) -> Hold:
     """Store a hold on `points`.
 
-    Raises `SIGNING_KEY_INVALID` for a key that the repository does not trust.
+    Raises `SigningKeyInvalid` for a key that the repository does not trust.
     """
     by = _require_trusted(repository, key)
     document = repository.head_of("hold")
@@ -142,7 +142,7 @@ def release_hold(
     entropy: Entropy,
     recovery: str = "",
 ) -> Hold:
-    """End a hold. If it was released before, the first release counts. Raises `SIGNING_KEY_INVALID`."""
+    """End a hold. If it was released before, the first release counts. Raises `SigningKeyInvalid`."""
     by = _require_trusted(repository, key, maintains=True)
     document = repository.head_of("hold-release") | {"id": hold.id, "time": time_text(now), "reason": reason}
     if recovery:
@@ -156,7 +156,7 @@ def read_holds(
 ) -> tuple[Hold, ...]:
     """All holds, or only those for breaks, oldest first.
 
-    Raises `OBJECT_DAMAGED`, `SIGNATURE_WRONG` or `REPOSITORY_NEWER` for an invalid hold. If `damage` is given, it gets the errors
+    Raises `ObjectDamaged`, `SignatureWrong` or `RepositoryNewer` for an invalid hold. If `damage` is given, it gets the errors
     of the damaged holds instead, except of those whose id shows that they are for a break.
     """
     listed = {blob.name.removeprefix(PREFIX): blob.modified for blob in repository.store.list(PREFIX)}
@@ -257,7 +257,7 @@ def _open(repository: Repository, where: str, data: bytes, kind: str, *, is_hold
     document = read_document(data, where)
     writer = repository.trust.writer(document.key)
     if writer is None or not (writer.maintains or is_hold):
-        raise errors.SIGNATURE_WRONG.error(
+        raise errors.SignatureWrong(
             f"`{where}` is not signed by a host that is allowed to write this file", where=where
         )
     return open_document(document.fields, kind, where, repository.id), writer.label
@@ -266,7 +266,7 @@ def _open(repository: Repository, where: str, data: bytes, kind: str, *, is_hold
 def _own_id(fields: Fields, name: str) -> str:
     """The id, which must match the name of the object. Otherwise a release could be copied to another hold."""
     if fields.text("id") != name:
-        raise errors.SIGNATURE_WRONG.error(
+        raise errors.SignatureWrong(
             f"`{fields.where}` was signed under a different file name: somebody has copied or moved it here",
             where=fields.where,
         )
@@ -287,7 +287,7 @@ def _point(fields: Fields) -> str:
 def _require_trusted(repository: Repository, key: SigningKey, *, maintains: bool = False) -> str:
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None or (maintains and not writer.maintains):
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "this host is not allowed to change which backups are protected from deletion",
             where=repository.store.location,
             why=f"the key of this host is {key.public}",

@@ -68,10 +68,10 @@ class MaintenanceLease:
         return self._clock.now() - self._ahead
 
     def check(self) -> None:
-        """Renew the lease if that is due. Raises `LEASE_LOST` if this process no longer holds it."""
+        """Renew the lease if that is due. Raises `LeaseLost` if this process no longer holds it."""
         state = lease_state(self._store)
         if state.number != self.number or state.ended:
-            raise errors.LEASE_LOST.error(
+            raise errors.LeaseLost(
                 f"this host lost its lock on the repository (maintenance lease {self.number}), so the command stopped",
                 where=self._store.location,
                 why="somebody removed the lock with `backstay retention break-lease`"
@@ -98,7 +98,7 @@ class MaintenanceLease:
 
 @contextlib.contextmanager
 def maintaining(store: BlobStore, clock: Clock) -> Iterator[MaintenanceLease]:
-    """Hold the lease. Raises `LEASE_HELD` if another host holds it."""
+    """Hold the lease. Raises `LeaseHeld` if another host holds it."""
     state = lease_state(store)
     if state.is_held(clock.now()):
         raise _held(store, state.number)
@@ -127,7 +127,7 @@ def lease_state(store: BlobStore) -> LeaseState:
 
 
 def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
-    """End the lease `number` of another host. Raises `LEASE_LOST` if this lease has ended or is not the newest."""
+    """End the lease `number` of another host. Raises `LeaseLost` if this lease has ended or is not the newest."""
     state = lease_state(store)
     if state.number != number or state.ended:
         why = (
@@ -136,7 +136,7 @@ def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
             else "no host has ever locked this repository"
         )
         why += ", and was already removed" if state.ended else ""
-        raise errors.LEASE_LOST.error(
+        raise errors.LeaseLost(
             f"the repository has no maintenance lock with the number {number}",
             where=store.location,
             why=why,
@@ -149,7 +149,7 @@ def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
 
 def _held(store: BlobStore, number: int) -> errors.BackstayError:
     end = suggest(OWN, "backstay retention break-lease {} {}", store.location, number)
-    return errors.LEASE_HELD.error(
+    return errors.LeaseHeld(
         f"another process has locked the repository (maintenance lease {number}) to delete old backups or merge "
         "their files",
         where=store.location,

@@ -78,7 +78,7 @@ class Pin:
 def pinned(
     repository: Repository, manifest: Manifest, *, clock: Clock, entropy: Entropy, since: int = 0
 ) -> Iterator[Pin]:
-    """Pin a point while the block reads it. Raises `POINT_NOT_FOUND` if a sweep has deleted the point since it was chosen.
+    """Pin a point while the block reads it. Raises `PointNotFound` if a sweep has deleted the point since it was chosen.
 
     `since` is the sequence of the newest manifest that the caller had read when it chose the point. Only later manifests are read.
     """
@@ -112,16 +112,16 @@ def reserved(repository: Repository, manifest: Manifest, since: int = 0) -> Iter
 
 @contextlib.contextmanager
 def explaining_sweeps(repository: Repository) -> Iterator[None]:
-    """Raise `SWEPT_MEANWHILE` instead of `OBJECT_MISSING` if a sweep deletes what the block reads.
+    """Raise `SweptMeanwhile` instead of `ObjectMissing` if a sweep deletes what the block reads.
 
-    `OBJECT_MISSING` would suggest damage. A dry run has no pin, and neither has a reader who may not write.
+    `ObjectMissing` would suggest damage. A dry run has no pin, and neither has a reader who may not write.
     """
     try:
         yield
     except errors.ObjectMissing as problem:
         if not _is_swept(repository, problem.what):
             raise
-        raise errors.SWEPT_MEANWHILE.error(
+        raise errors.SweptMeanwhile(
             "the cleanup of expired backups deleted a file of the repository while this command needed it",
             where=repository.store.location,
             why=problem.what,
@@ -146,7 +146,7 @@ def remove_stale_pins(store: BlobStore, now: datetime) -> int:
 
 
 def _require_there(repository: Repository, manifest: Manifest, since: int) -> None:
-    """Raise `POINT_NOT_FOUND` if a sweep after number `since` names the point and no recall followed."""
+    """Raise `PointNotFound` if a sweep after number `since` names the point and no recall followed."""
     is_swept = False
     try:
         for later in read_following(repository, manifest.lineage, since):
@@ -159,7 +159,7 @@ def _require_there(repository: Repository, manifest: Manifest, since: int) -> No
         pass
         # A damaged chain does not prove a sweep. The damage was reported when the user chose the point.
     if is_swept:
-        raise errors.POINT_NOT_FOUND.error(
+        raise errors.PointNotFound(
             f"the cleanup of expired backups deleted the backup {manifest.id} while this command was running",
             where=repository.store.location,
         )

@@ -43,8 +43,8 @@ def merge_row(
 ) -> RunReference:
     """Merge `runs` of `lineage` into one run, and store it.
 
-    Raises `CHAIN_BROKEN` if a run does not continue the run before it, `POINT_UNPROVEN` if the stored run is not equivalent,
-    `OBJECT_DAMAGED`, `KEY_UNAVAILABLE`, and the store's own errors.
+    Raises `ChainBroken` if a run does not continue the run before it, `PointUnproven` if the stored run is not equivalent,
+    `ObjectDamaged`, `KeyUnavailable`, and the store's own errors.
     """
     readers = _follow(repository, lineage, runs)
     first, last = readers[0].footer, readers[-1].footer
@@ -97,7 +97,7 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
         # There may be a gap between the revisions of two runs. So the digests of the state must also match.
         follows = before is None or (footer.start >= before.end and footer.before == before.after)
         if footer.lineage != lineage or not follows:
-            raise errors.CHAIN_BROKEN.error(
+            raise errors.ChainBroken(
                 f"the data files of consecutive backups cannot be merged: `{reader.name}` does not begin where the previous "
                 "file ends",
                 where=reader.name,
@@ -109,7 +109,7 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
 def prove_row(
     repository: Repository, lineage: str, runs: Sequence[RunReference], run: RunReference, floor: int
 ) -> None:
-    """Raise `POINT_UNPROVEN` unless the stored `run` is equivalent to `runs`, for points that were compacted at `floor` or above.
+    """Raise `PointUnproven` unless the stored `run` is equivalent to `runs`, for points that were compacted at `floor` or above.
 
     The proof does not rely on `thinned`: it compares digests of the newest record of each key, and of the records above
     the floor. Raises the errors of reading too.
@@ -125,7 +125,7 @@ def prove_row(
 
 
 def _unproven(runs: Sequence[RunReference], run: RunReference, why: str) -> errors.BackstayError:
-    return errors.POINT_UNPROVEN.error(
+    return errors.PointUnproven(
         f"{len(runs)} data files of backups were merged into one file, but that file does not have the same data",
         where=run.name,
         why=why,

@@ -58,7 +58,7 @@ def encode_footer(footer: Footer) -> bytes:
 
 
 def decode_footer(content: bytes, kind: ObjectClass, where: str) -> Footer:
-    """The footer in the last frame of a run of class `kind`. Raises `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
+    """The footer in the last frame of a run of class `kind`. Raises `ObjectDamaged`, `RepositoryNewer`."""
     fields = Fields(parse_object(unpack(content, where), where), where)
     if fields.text("class") != kind.label:
         raise damaged(where, "its footer names another class")

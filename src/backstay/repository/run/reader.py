@@ -68,7 +68,7 @@ def _reports_damage[**Arguments, Result](
 
 
 class RunReader:
-    """One run, whose footer has been read. Raises `OBJECT_MISSING`, `OBJECT_DAMAGED`, `KEY_UNAVAILABLE`."""
+    """One run, whose footer has been read. Raises `ObjectMissing`, `ObjectDamaged`, `KeyUnavailable`."""
 
     @_reports_damage
     def __init__(
@@ -221,7 +221,7 @@ class RunReader:
         return self._whole is not None
 
     def require_name(self) -> None:
-        """Raise `OBJECT_DAMAGED` unless the SHA-256 of the object is the one in its name."""
+        """Raise `ObjectDamaged` unless the SHA-256 of the object is the one in its name."""
         digest = hashlib.sha256()
         for offset in range(0, self.size, self._window):
             digest.update(self._fetch(offset, min(self._window, self.size - offset)))
@@ -413,7 +413,7 @@ class MemoryRun(RunReader):
 
 def missing(name: str, store: BlobStore) -> errors.BackstayError:
     """The error for a missing object."""
-    return errors.OBJECT_MISSING.error(f"`{name}` is not in the repository", where=store.location)
+    return errors.ObjectMissing(f"`{name}` is not in the repository", where=store.location)
 
 
 def _end(frame: FrameIndex) -> int:

@@ -77,7 +77,7 @@ def encode_rows(records: Iterable[StoredRecord]) -> bytes:
 
 
 def decode_rows(content: bytes, where: str) -> Iterator[StoredRecord]:
-    """The records of one frame. Raises `OBJECT_DAMAGED` at the first invalid record."""
+    """The records of one frame. Raises `ObjectDamaged` at the first invalid record."""
     at, size = 0, len(content)
     key = b""
     head = b"\x0a\x00"
@@ -123,7 +123,7 @@ def encode_entries(entries: Iterable[BucketElement]) -> bytes:
 
 
 def decode_entries(content: bytes, where: str) -> Iterator[BucketElement]:
-    """The entries of one frame. Raises `OBJECT_DAMAGED`."""
+    """The entries of one frame. Raises `ObjectDamaged`."""
     at = 0
     while at < len(content):
         parts = []

@@ -115,9 +115,9 @@ class Trust:
 
 
 def require_label(label: str) -> str:
-    """Return `label`, or raise `USAGE` if it is not a valid label of a writer or recipient."""
+    """Return `label`, or raise `Usage` if it is not a valid label of a writer or recipient."""
     if not _LABEL.fullmatch(label):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{label[:_LONGEST_LABEL]}` cannot be the name of a host or recipient",
             why=f"a name has 1 to {_LONGEST_LABEL} characters, and no control characters",
         )
@@ -146,11 +146,11 @@ def encode_trust(
 
 
 def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...], previous: str) -> Trust:
-    """The trust document `number`. Raises `SIGNATURE_WRONG`, `CHAIN_BROKEN`, `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
+    """The trust document `number`. Raises `SignatureWrong`, `ChainBroken`, `ObjectDamaged`, `RepositoryNewer`."""
     where = object_names.trust(number)
     document = read_document(data, where)
     if document.key not in root:
-        raise errors.SIGNATURE_WRONG.error(
+        raise errors.SignatureWrong(
             f"`{where}` is not signed by the repository's root key (the key in the recovery kit)", where=where
         )
     fields = open_document(document.fields, "trust", where, repository)
@@ -158,7 +158,7 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
     if format_1.is_trust_with_roles(document.fields):
         fields.format = FORMAT_1
     if fields.number("number") != number or fields.text("previous", f"({object_names.SHA256})?") != previous:
-        raise errors.CHAIN_BROKEN.error(
+        raise errors.ChainBroken(
             f"`{where}` (a version of the list of trusted hosts) has a wrong version number, or a wrong hash of the previous "
             "version",
             where=where,
@@ -181,9 +181,9 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
 
 
 def require_description(trust: Trust, description: bytes) -> None:
-    """Raise `SIGNATURE_WRONG` if `trust` names another description."""
+    """Raise `SignatureWrong` if `trust` names another description."""
     if trust.root and trust.description != hashlib.sha256(description).hexdigest():
-        raise errors.SIGNATURE_WRONG.error(
+        raise errors.SignatureWrong(
             f"`{object_names.DESCRIPTION}` was changed after the recovery kit was replaced",
             where=object_names.DESCRIPTION,
             next_step="find out who can write to the storage, and use another copy of the repository",
@@ -191,14 +191,14 @@ def require_description(trust: Trust, description: bytes) -> None:
 
 
 def _root(document: SignedDocument, fields: Fields) -> str:
-    """The root key that the document names. Raises `SIGNATURE_WRONG` unless that key has signed it."""
+    """The root key that the document names. Raises `SignatureWrong` unless that key has signed it."""
     root = fields.text("root", object_names.SHA256)
     if root == document.key:
         return root
     signed = dict(document.fields)
     signature = signed.pop(_ROOT_SIGNATURE, "")
     if not is_countersigned(signed, root, str(signature)):
-        raise errors.SIGNATURE_WRONG.error(
+        raise errors.SignatureWrong(
             f"`{fields.where}` names a new root key, which has not signed it", where=fields.where
         )
     return root

@@ -73,7 +73,7 @@ def replace_keys(
 ) -> Replaced:
     """Carry out `replacement`, with the present `root` key. `repository` needs an identity that opens its backups.
 
-    Raises `KEY_UNAVAILABLE` if the new keys do not open the backups, and the errors of `put_trust` and of the storage.
+    Raises `KeyUnavailable` if the new keys do not open the backups, and the errors of `put_trust` and of the storage.
     """
     require_root(repository, root)
     catalogue = read_catalogue(repository)
@@ -121,7 +121,7 @@ def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> Non
     opened = set(epochs(repository)) - unopened
     lacks_identity = bool(unopened) and not repository.has_used_identity
     if lacks_identity or not newest <= opened:
-        raise errors.KEY_UNAVAILABLE.error(
+        raise errors.KeyUnavailable(
             "the old keys stay valid, because the new ones do not open the backups",
             where=repository.store.location,
             why="the new keys get their access from a key that has it, and none of the given keys opens all backups",

@@ -78,9 +78,9 @@ def slot_names(repository: Repository) -> list[str]:
 
 
 def require_all_trust(catalogue: Catalogue) -> None:
-    """Raise `REPOSITORY_ROLLED_BACK` if a backup names a trust document that is missing."""
+    """Raise `RepositoryRolledBack` if a backup names a trust document that is missing."""
     for problem in catalogue.damage:
-        if problem.kind is errors.REPOSITORY_ROLLED_BACK:
+        if isinstance(problem, errors.RepositoryRolledBack):
             raise problem
 
 
@@ -89,7 +89,7 @@ def plan_rewrap(
 ) -> RewrapPlan:
     """Find the slots that `recipients` lack, and the slots that belong to none of them.
 
-    Raises `REPOSITORY_ROLLED_BACK` if a trust document is missing. Otherwise recipients could lose their slots because an older
+    Raises `RepositoryRolledBack` if a trust document is missing. Otherwise recipients could lose their slots because an older
     document does not name them.
     """
     if remove_stale:

@@ -36,8 +36,8 @@ def put_trust(
 
     The document has the newest format, so it also upgrades a format 1 repository.
 
-    Raises `SIGNING_KEY_INVALID` if `root` is not the root key, `RECIPIENTS_TOO_FEW`, `USAGE` for a new label that is not valid,
-    and `COMMIT_LOST` when somebody else changed the trust meanwhile.
+    Raises `SigningKeyInvalid` if `root` is not the root key, `RecipientsTooFew`, `Usage` for a new label that is not valid,
+    and `CommitLost` when somebody else changed the trust meanwhile.
     """
     before = repository.trust
     require_root(repository, root)
@@ -58,7 +58,7 @@ def put_trust(
         require_label(label)
     document = encode_trust(after, repository.id, before.sha256, root, new_root)
     if not put_once(repository.store, object_names.trust(after.number), document):
-        raise errors.COMMIT_LOST.error(
+        raise errors.CommitLost(
             "nothing was changed, because somebody else changed the hosts or recipients of the repository at the same time",
             where=object_names.trust(after.number),
             next_step="run the command again",
@@ -71,15 +71,15 @@ def _labels(trust: Trust) -> set[str]:
 
 
 def require_root(repository: Repository, root: SigningKey) -> None:
-    """Raise `SIGNING_KEY_INVALID` unless `root` may change whom the repository trusts."""
+    """Raise `SigningKeyInvalid` unless `root` may change whom the repository trusts."""
     if root.public in repository.former_roots:
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "the given recovery kit was replaced, and grants nothing any more",
             where=repository.store.location,
             next_step="give the new recovery kit with --root-key FILE",
         )
     if root.public not in repository.roots:
-        raise errors.SIGNING_KEY_INVALID.error(
+        raise errors.SigningKeyInvalid(
             "the given key is not the root key of this repository",
             where=repository.store.location,
             why=f"the given key is {root.public}",
@@ -99,11 +99,11 @@ def plan_revocation(catalogue: Catalogue, writer: TrustedWriter, since: Mapping[
     """Plan the revocation of `writer`. `since` maps a lineage to the first sequence that no longer counts.
 
     In all other lineages, existing points stay valid and later points are ignored. A second revocation can only ignore more points.
-    Raises `POINT_NOT_FOUND` for a lineage that does not exist.
+    Raises `PointNotFound` for a lineage that does not exist.
     """
     newest = {lineage.id: _newest(catalogue, lineage.id) for lineage in catalogue.lineages}
     for unknown in since.keys() - newest.keys():
-        raise errors.POINT_NOT_FOUND.error(f"no backup has an id that begins with `{unknown}`")
+        raise errors.PointNotFound(f"no backup has an id that begins with `{unknown}`")
     revoked = {lineage: since.get(lineage, sequence + 1) for lineage, sequence in newest.items()}
     if writer.revoked is not None:
         before = writer.revoked

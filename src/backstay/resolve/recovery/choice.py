@@ -292,7 +292,7 @@ class SourceChooser(Closing):
         _, _, choice = self._choose(found, member, found.chosen, self._request.sources.access.scratch(), options)
         local = choice.local
         if member.files is not None and local.is_within(member.files) and is_locked(member.files.database):
-            raise errors.DIRECTORY_IN_USE.error(
+            raise errors.DirectoryInUse(
                 "etcd still runs on this host, and may change files that the recovery needs",
                 where=str(member.files.directory),
                 why=f"the best source for the recovery uses files of this etcd: {choice.name}",
@@ -376,7 +376,7 @@ class SourceChooser(Closing):
         )
 
     def _read_named(self, comparison: SourceComparison, named: Found) -> Reading:
-        """Raises the errors of reading the source, and `ROLL_FORWARD_UNPROVEN`."""
+        """Raises the errors of reading the source, and `RollForwardUnproven`."""
         reader, request, candidate = comparison.reader, self._request, named.candidates[0]
         if not named.is_exact:
             candidate = self._best_in_repository(comparison, named.candidates)
@@ -389,7 +389,7 @@ class SourceChooser(Closing):
             comparison.repair_values()
         elif request.rolls_forward:
             if request.sources.at not in ("", LATEST) and candidate.backup is not None:
-                raise errors.USAGE.error(
+                raise errors.Usage(
                     "--at and --roll-forward contradict each other: --at chooses an earlier moment, but --roll-forward adds "
                     "all later writes",
                     next_step="remove one of the two",

@@ -82,7 +82,7 @@ def search_for(
     `identities` are the values of --identity, which decrypt the control-plane files in the backups.
     """
     if data_dir is not None and snapshot is not None:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--data-dir and --snapshot cannot be used together", next_step="run the command once for each of them"
         )
     if snapshot is not None:
@@ -90,7 +90,7 @@ def search_for(
     discovery = discover(host.root, files=files_of(host, None), data_dir=data_dir, endpoints=connection.endpoints or ())
     if data_dir is not None and not (discovery.is_selected and (selects or discovery.selector)):
         if selects:
-            raise errors.INSTALLATION_UNCLEAR.error(f"`{data_dir}` is not a data directory of an etcd on this host")
+            raise errors.InstallationUnclear(f"`{data_dir}` is not a data directory of an etcd on this host")
         if data_dir.name == "member" and not file_status.exists(_existing(data_dir) / "member"):
             data_dir = data_dir.parent
         beside = find_configured_backups((), environment, host)
@@ -189,7 +189,7 @@ def _examined(
 
 def _existing(path: Path) -> Path:
     if not file_status.exists(path):
-        raise errors.SOURCE_NOT_FOUND.error(f"`{path}` does not exist", where=str(path))
+        raise errors.SourceNotFound(f"`{path}` does not exist", where=str(path))
     return path
 
 
@@ -214,7 +214,7 @@ def _read_troubles(
     if (cluster := places.cluster) is None:
         return remembered_troubles(last_backups, access, host)
     wiring = replace(Wiring.of(access, SilentReporter()), reads_only_new=True)
-    silence = errors.STORAGE_UNREACHABLE.error("the server of its file system does not answer")
+    silence = errors.StorageUnreachable("the server of its file system does not answer")
     silent = dict.fromkeys(silent_repositories(cluster, host), silence)
     return cluster_status(cluster, promised_to(cluster), wiring, unreachable=silent).troubles
 

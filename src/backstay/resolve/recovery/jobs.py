@@ -98,7 +98,7 @@ class RollbackJob:
         self.keys = KeyPlan() if self._finished is None else here.keys_to_roll_back(self._finished)
 
     def require_stopped_by_hand(self) -> None:
-        """Raise `DIRECTORY_IN_USE` if etcd runs, and only a person can stop it."""
+        """Raise `DirectoryInUse` if etcd runs, and only a person can stop it."""
         if self._finished is not None:
             self._here.recovery.require_stopped_by_hand(self._finished.plan)
 

@@ -55,7 +55,7 @@ class PkiJob:
         self._members = [members.of_component(component) for component in self._components]
 
     def check(self) -> None:
-        """Raise `START_PREVENTED` if a program might not start again."""
+        """Raise `StartPrevented` if a program might not start again."""
         if not self._tools.skip_preflight:
             require_restartable(self._members)
 
@@ -65,7 +65,7 @@ class PkiJob:
         self._pki.install(self._tools.clock)
 
     def restart(self) -> None:
-        """Let every program read them, and wait for the API server. Raises `COMPONENT_STUCK`."""
+        """Let every program read them, and wait for the API server. Raises `ComponentStuck`."""
         host = self._tools.host
         clock = self._tools.clock
         progress = self._tools.progress
@@ -91,10 +91,10 @@ def only_pki_is_missing(here: RecoveryHost) -> SavedPki | None:
 
 
 def plan_on_this_host(here: RecoveryHost, pki: SavedPki) -> tuple[PkiPlan, PkiJob]:
-    """Raises `MEMBERS_UNACCOUNTED` for a cluster of several hosts, and `START_PREVENTED`."""
+    """Raises `MembersUnaccounted` for a cluster of several hosts, and `StartPrevented`."""
     facts = here.facts()
     if len(members := stored(facts.data_directory).members) > 1:
-        raise errors.MEMBERS_UNACCOUNTED.error(
+        raise errors.MembersUnaccounted(
             "the keys must change on all hosts at once, or their API servers would accept different clients",
             next_step=advice(
                 "run `backstay recover --hosts {} --pki restore`", ",".join(sorted(map(name_of, members)))

@@ -194,9 +194,7 @@ class RecoverySources(Closing):
         newest = max((backups[-1] for backups in self.own_backups), key=lambda backup: backup.time, default=None)
         if newest is None or any(candidate.remembered is newest for candidate in candidates):
             return []
-        problem = errors.SOURCE_NOT_FOUND.error(
-            f"this host has saved it to {newest.location}, but does not find it there"
-        )
+        problem = errors.SourceNotFound(f"this host has saved it to {newest.location}, but does not find it there")
         stand_in = unreachable(newest.name, problem)
         return [replace(stand_in, id=newest.id, options=SourceOptions("FILE"), remembered=newest, time=newest.time)]
 
@@ -211,7 +209,7 @@ class RecoverySources(Closing):
 
     def _why_silent(self, folder: Path | None) -> BackstayError | None:
         if folder is not None and silent_mounts.is_below(folder, self.silent):
-            return errors.SOURCE_UNREADABLE.error("the server of this file system does not answer", where=str(folder))
+            return errors.SourceUnreadable("the server of this file system does not answer", where=str(folder))
         return None
 
     def _at_remembered(self, location: str, folders: list[Path], *, is_configured: bool) -> list[Candidate]:
@@ -224,7 +222,7 @@ class RecoverySources(Closing):
                 return listed
             if any(folder.iterdir()) and folder in folders:
                 return []
-        problem = errors.SOURCE_NOT_FOUND.error(
+        problem = errors.SourceNotFound(
             "this host has saved a backup there; to use it, give its repository with --from, or backstay.toml with --config"
         )
         # With a configuration, this is a repository that somebody has removed from it.
@@ -295,7 +293,7 @@ class RecoverySources(Closing):
                     self._reporter.warn(f"{name} may have a later state for --at, but cannot be read: {answer}")
             # Each state is the last one of its repository before that time. Of equal ones, the first repository wins.
             return Found([max(states, key=lambda state: (state.time or _NEVER, state.revision or 0))], is_exact=True)
-        raise next(iter(problems), None) or errors.USAGE.error(
+        raise next(iter(problems), None) or errors.Usage(
             "--at chooses a backup in a repository, but this host knows no repository",
             next_step="specify the repository or the file with --from",
         )
@@ -318,7 +316,7 @@ class RecoverySources(Closing):
         wanted = self._sources.cluster
         fitting = [cluster for cluster in clusters if cluster.name == wanted] if wanted else possible
         if len(fitting) != 1:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"the configuration has no cluster `{wanted}`"
                 if wanted
                 else "the configuration does not show which cluster runs on this host",
@@ -363,9 +361,9 @@ class RecoverySources(Closing):
         if damage:
             raise damage[0]
         if not clusters:
-            raise errors.POINT_NOT_FOUND.error(f"{place.named.entry.name} has no backup that could be restored")
+            raise errors.PointNotFound(f"{place.named.entry.name} has no backup that could be restored")
         if len(clusters) > 1:
-            raise errors.POINT_NOT_FOUND.error(
+            raise errors.PointNotFound(
                 f"{place.named.entry.name} has backups of {len(clusters)} clusters",
                 next_step="choose one with --cluster",
             )
@@ -453,7 +451,7 @@ class RecoverySources(Closing):
         directory = new_directory()
         path = download_snapshot(address, self._sources.access, directory, self._progress)
         if path is None:
-            raise errors.SOURCE_NOT_FOUND.error(f"`{address}` no longer exists", next_step="check the address")
+            raise errors.SourceNotFound(f"`{address}` no longer exists", next_step="check the address")
         return LocalSource(path, skip_hash_check, fetched=directory)
 
     def _save_live(self, new_directory: NewDirectory) -> LocalSource:
@@ -475,14 +473,14 @@ def _of_cluster(points: Sequence[Manifest], name: str) -> Sequence[Manifest]:
 
 
 def _refuse_other_root(repository: Repository, access: Access) -> None:
-    """Raise `REPOSITORY_ROLLED_BACK` if the given recovery kits belong to another repository.
+    """Raise `RepositoryRolledBack` if the given recovery kits belong to another repository.
 
     A new host has never seen the repository, and anybody can encrypt backups to its public keys. Only the root key in the kit shows
     that the files which root is about to install come from the right repository.
     """
     roots = {kit.root.public for kit in access.kits()}
     if roots and roots.isdisjoint((*repository.roots, *repository.former_roots)):
-        raise errors.REPOSITORY_ROLLED_BACK.error(
+        raise errors.RepositoryRolledBack(
             "the recovery kit belongs to another repository",
             where=repository.store.location,
             why="the root key of this repository differs from the root key in the kit",

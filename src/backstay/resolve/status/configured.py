@@ -71,7 +71,7 @@ def configured_statuses(
 def for_each_cluster[Result](
     files: Sequence[Path], cluster: str, access: Access, reporter: Reporter, work: Callable[[Cluster, Wiring], Result]
 ) -> list[Result]:
-    """The result of `work` for `cluster`, or for every cluster. Raises `USAGE`, and the errors of reading the `files`."""
+    """The result of `work` for `cluster`, or for every cluster. Raises `Usage`, and the errors of reading the `files`."""
     jobs = []
     configurations = {file: load(file) for file in files}
     names = Counter(name for configuration in configurations.values() for name in configuration.clusters)
@@ -90,7 +90,7 @@ def for_each_cluster[Result](
             config = str(file) if names[configured.name] > 1 else ""
             jobs.append(partial(of_cluster, configured, replace(wiring, config=config)))
     if cluster and not jobs:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"none of the configuration files has a cluster called `{cluster}`",
             where=access.config,
             next_step="with --cluster, give the NAME of a section [clusters.NAME] in one of these files",

@@ -36,7 +36,7 @@ def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None,
     lacking, commands = ("timer", [deploy]) if has_keys else ("signing key", [*admit, deploy])
     evidence = f"this machine was rebuilt on {rebuilt:%Y-%m-%d}, and makes no backups, because it has no {lacking}"
     remedy = ". Then ".join(filter(None, (mount_first(cluster), f"run `{in_a_row(commands)}`")))
-    return [Problem(code=errors.RECOVERY_UNFINISHED.code, evidence=evidence, remedy=remedy)]
+    return [Problem(code=errors.RecoveryUnfinished.kind.code, evidence=evidence, remedy=remedy)]
 
 
 def _time_of_rebuild(access: Access, *, is_by_hand: bool) -> datetime | None:

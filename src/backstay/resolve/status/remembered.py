@@ -44,12 +44,12 @@ def _troubles(last: LastBackup, access: Access, host: Host) -> Iterator[Finding]
 
 def _read(folder: Path, cluster: str, access: Access, host: Host) -> list[ClusterStatus]:
     if is_below(folder, host.silent_mounts()):
-        raise errors.STORAGE_UNREACHABLE.error("the server of its file system does not answer")
+        raise errors.StorageUnreachable("the server of its file system does not answer")
     statuses = []
     if file_status.exists(folder / DESCRIPTION):
         statuses = read_status(str(folder), cluster, access, SilentReporter()).clusters
     elif file_status.is_dir(folder):
         statuses = read_plain_status(str(folder), cluster, access)
     if not statuses:
-        raise errors.SOURCE_NOT_FOUND.error("this host has saved backups there, but they are gone")
+        raise errors.SourceNotFound("this host has saved backups there, but they are gone")
     return statuses

@@ -69,7 +69,7 @@ def repository_reports(
 ) -> list[Report]:
     """The reports on the clusters in one repository. Those that backstay.toml has for it include their other repositories.
 
-    Raises `POINT_NOT_FOUND` for an unknown `cluster`, and the errors of reading the repository.
+    Raises `PointNotFound` for an unknown `cluster`, and the errors of reading the repository.
     """
     access, now = with_entry_of(location, access), SystemClock().now()
     named = access.named
@@ -99,9 +99,7 @@ def repository_reports(
             ]
     statuses = read_status(location, cluster, access, SilentReporter()).clusters
     if cluster and not statuses:
-        raise errors.POINT_NOT_FOUND.error(
-            f"the repository has no backup of a cluster called `{cluster}`", where=location
-        )
+        raise errors.PointNotFound(f"the repository has no backup of a cluster called `{cluster}`", where=location)
     return [
         make_report(status, {location: records.get(status.cluster, Record())}, period.since, until=period.until)
         for status in statuses

@@ -134,7 +134,7 @@ class Inbox:
 
     def stop_for_defect(self, what: str, why: str) -> None:
         """Answer no more calls, because of a defect in backstay."""
-        self._fail(errors.STORE_DEFECT.error(what, why=why))
+        self._fail(errors.StoreDefect(what, why=why))
 
     def close(self) -> None:
         """Stop for good."""

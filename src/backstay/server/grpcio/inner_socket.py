@@ -28,7 +28,7 @@ class InnerSocket:
         return f"{OWN_DESCRIPTORS}/{self._descriptor}"
 
     def listen(self, bind: Callable[[str], object]) -> None:
-        """Call `bind` with a path on which it must listen, then delete the path. Raises `LISTENING_FAILED`."""
+        """Call `bind` with a path on which it must listen, then delete the path. Raises `ListeningFailed`."""
         folder = ""
         try:
             folder = tempfile.mkdtemp(prefix="backstay-")
@@ -43,7 +43,7 @@ class InnerSocket:
         except (OSError, RuntimeError) as problem:
             why = getattr(problem, "strerror", None) or str(problem)
             where = folder or tempfile.gettempdir()
-            raise errors.LISTENING_FAILED.error(
+            raise errors.ListeningFailed(
                 "cannot create a temporary socket that the server needs",
                 where=where,
                 why=why,

@@ -68,7 +68,7 @@ class Multiplexer:
         self._name: SocketFile | None = None
 
     async def start(self, http: HttpProtocol) -> None:
-        """Listen. `http` serves the HTTP/1.1 connections. Raises `LISTENING_FAILED`."""
+        """Listen. `http` serves the HTTP/1.1 connections. Raises `ListeningFailed`."""
         self.http = http
         listening = self._bound or bind(self.listener)
         options: dict[str, Any] = {}

@@ -48,7 +48,7 @@ class GrpcTransport:
         self._over: asyncio.Future[None] | None = None
 
     async def start(self) -> None:
-        """Listen, and begin to serve. Raises `LISTENING_FAILED`."""
+        """Listen, and begin to serve. Raises `ListeningFailed`."""
         server = grpc.aio.server(handlers=[self._calls], options=channel_arguments(self._options))
         self._inner.listen(lambda path: server.add_insecure_port(f"unix:{path}"))
         self._over = asyncio.get_running_loop().create_future()
@@ -70,7 +70,7 @@ class GrpcTransport:
             )
 
     async def wait(self) -> None:
-        """Wait until the transport is stopped. Raises `JOURNAL_STOPPED` or `STORE_DEFECT` if the store has failed."""
+        """Wait until the transport is stopped. Raises `JournalStopped` or `StoreDefect` if the store has failed."""
         assert self._over is not None, "wait comes after start"
         await asyncio.shield(self._over)
 

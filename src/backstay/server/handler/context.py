@@ -93,7 +93,7 @@ class HandlerContext:
             return ""  # an unreadable value counts as no downgrade
 
     def take_entries(self) -> list[bytes]:
-        """Return and clear `entries`. Raises `SOURCE_CHANGED` if a served backup file has changed, so that no answer is sent."""
+        """Return and clear `entries`. Raises `SourceChanged` if a served backup file has changed, so that no answer is sent."""
         self.hosting.require_unchanged()
         entries, self.entries = self.entries, []
         return entries

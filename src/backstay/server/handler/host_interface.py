@@ -34,7 +34,7 @@ class Hosting(Protocol):
     """The process that runs the store. Call all methods on the store's thread; they do not block."""
 
     def require_unchanged(self) -> None:
-        """Raise `SOURCE_CHANGED` if the server serves a backup file, and another process has changed this file."""
+        """Raise `SourceChanged` if the server serves a backup file, and another process has changed this file."""
         ...
 
     @property

@@ -12,7 +12,7 @@ lazy from backstay.server.listeners.tls import ServerTls
 class Addresses:
     """The open sockets of a server. If a port is 0 in the settings, `listeners` has the port that the system has chosen.
 
-    Raises `LISTENING_FAILED` and `SERVER_CERTIFICATE_UNUSABLE`.
+    Raises `ListeningFailed` and `ServerCertificateUnusable`.
     """
 
     def __init__(self, settings: ServerSettings) -> None:

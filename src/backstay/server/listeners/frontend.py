@@ -49,11 +49,11 @@ class Frontend(Protocol):
         ...
 
     async def start(self, http: HttpProtocol) -> None:
-        """Listen. `http` serves the HTTP/1.1 connections. Raises `LISTENING_FAILED`."""
+        """Listen. `http` serves the HTTP/1.1 connections. Raises `ListeningFailed`."""
         ...
 
     async def wait(self) -> None:
-        """Wait until the frontend is stopped. Raises `JOURNAL_STOPPED` or `STORE_DEFECT` if the store has failed."""
+        """Wait until the frontend is stopped. Raises `JournalStopped` or `StoreDefect` if the store has failed."""
         ...
 
     def refuse_new(self) -> None:
@@ -68,5 +68,5 @@ class Frontend(Protocol):
         ...
 
     def reload_certificates(self) -> None:
-        """Read the certificate files now. If this raises `SERVER_CERTIFICATE_UNUSABLE`, the old certificates stay in use."""
+        """Read the certificate files now. If this raises `ServerCertificateUnusable`, the old certificates stay in use."""
         ...

@@ -36,7 +36,7 @@ class ListenerCertificates[Made]:
     """The certificates of one listener, and the rules for its clients' certificates.
 
     `make` creates the TLS configuration of a transport, `Made`. It is called again after each change of the files. It may raise
-    `SERVER_CERTIFICATE_UNUSABLE`.
+    `ServerCertificateUnusable`.
     """
 
     def __init__(self, files: TlsFiles, make: Callable[[TlsFiles], Made]) -> None:
@@ -48,7 +48,7 @@ class ListenerCertificates[Made]:
         self._revoked, self._revoked_stamp = _read_revoked(files.revoked), _look_at(files.revoked)
 
     def reload(self) -> None:
-        """Read the files now. If this raises `SERVER_CERTIFICATE_UNUSABLE`, the old certificates stay in use."""
+        """Read the files now. If this raises `ServerCertificateUnusable`, the old certificates stay in use."""
         stamp, revoked_stamp = self._look(), _look_at(self.files.revoked)
         current, revoked = self._renewed(), _read_revoked(self.files.revoked)
         self.current, self._stamp = current, stamp
@@ -165,7 +165,7 @@ def _look_at(path: Path | None) -> Stamp:
 
 
 def read_file(path: Path) -> bytes:
-    """Read a certificate or key file. Raises `SERVER_CERTIFICATE_UNUSABLE`, also if it is too large."""
+    """Read a certificate or key file. Raises `ServerCertificateUnusable`, also if it is too large."""
     try:
         with path.open("rb") as file:
             data = file.read(SIZE_LIMIT_BYTES + 1)
@@ -177,7 +177,7 @@ def read_file(path: Path) -> bytes:
 
 
 def read_certificates(path: Path, data: bytes) -> list[x509.Certificate]:
-    """The certificates in `data`, the content of `path`. Raises `SERVER_CERTIFICATE_UNUSABLE`."""
+    """The certificates in `data`, the content of `path`. Raises `ServerCertificateUnusable`."""
     try:
         return x509.load_pem_x509_certificates(data)
     except ValueError as problem:
@@ -215,4 +215,4 @@ def _read_revoked(path: Path | None) -> frozenset[int]:
 
 def unusable(path: Path, why: str) -> BackstayError:
     """The error for a certificate or key file that the server cannot use."""
-    return errors.SERVER_CERTIFICATE_UNUSABLE.error(f"the server cannot use `{path}` for TLS", where=str(path), why=why)
+    return errors.ServerCertificateUnusable(f"the server cannot use `{path}` for TLS", where=str(path), why=why)

@@ -14,7 +14,7 @@ BACKLOG = 4096
 
 
 def bind(listener: Listener) -> socket.socket:
-    """A socket that listens on the listener's address, and does not block. Raises `LISTENING_FAILED`."""
+    """A socket that listens on the listener's address, and does not block. Raises `ListeningFailed`."""
     if listener.unix_path:
         _remove_stale(listener.unix_path)
         return _listening(listener, socket.AF_UNIX, listener.unix_path)
@@ -85,4 +85,4 @@ class SocketFile:
 
 
 def _failed(listener: Listener, why: str) -> BackstayError:
-    return errors.LISTENING_FAILED.error(f"the server cannot listen on {listener.where}", where=listener.where, why=why)
+    return errors.ListeningFailed(f"the server cannot listen on {listener.where}", where=listener.where, why=why)

@@ -21,7 +21,7 @@ RSA_BITS = range(2048, 8193)
 
 
 def wire_tls(files: TlsFiles) -> extension.TlsConfig:
-    """The configuration for `files`. Raises `Unservable` and `SERVER_CERTIFICATE_UNUSABLE`."""
+    """The configuration for `files`. Raises `Unservable` and `ServerCertificateUnusable`."""
     authorities: list[bytes] | None = None
     if files.trusted_authority is not None:
         named = read_certificates(files.trusted_authority, read_file(files.trusted_authority))

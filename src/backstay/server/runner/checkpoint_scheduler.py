@@ -134,7 +134,7 @@ class Checkpointing:
             except Exception as problem:
                 # `finish` must run after any error: clients may wait for it, and the next checkpoint cannot start before it.
                 _log.exception("a checkpoint failed")
-                self._failure = errors.CHECKPOINT_FAILED.error(
+                self._failure = errors.CheckpointFailed(
                     "the server could not write a new database file", why=f"{type(problem).__name__}: {problem}"
                 )
             finished()
@@ -169,7 +169,7 @@ class Checkpointing:
     def make_snapshot(self) -> BinaryIO:
         """Make a database file with the content of the store. This takes long, so do not call it on the store's thread.
 
-        Raises `CHECKPOINT_FAILED`.
+        Raises `CheckpointFailed`.
         """
         with snapshot_file(self._store, build=self._builder) as path:
             return path.open("rb")  # `snapshot_file` deletes the path, but the open file can be read

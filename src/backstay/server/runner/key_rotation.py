@@ -45,7 +45,7 @@ class KeyChange:
         """The keys for the next change, if `begin` was called while a change was running."""
 
     def begin(self, sealing: Sealing) -> None:
-        """Change the encryption of all values to `sealing`. If this raises `STORE_KEY_MISSING`, nothing has changed."""
+        """Change the encryption of all values to `sealing`. If this raises `StoreKeyMissing`, nothing has changed."""
         state = self._store.state
         check_keys(self._store.directory, state, sealing, state.sealing.lost_names if state.sealing is not None else ())
         if self._wanted is not None:

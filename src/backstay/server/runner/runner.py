@@ -180,7 +180,7 @@ class StoreRunner:
         return self.store.journal.gate if self.store is not None else None
 
     def submit(self, entries: Sequence[bytes], done: Done | None) -> None:
-        """See `Journal.submit`. Raises `JOURNAL_STOPPED`."""
+        """See `Journal.submit`. Raises `JournalStopped`."""
         if self.store is None:  # a read-only store has no entries
             if done is not None:
                 done(None)
@@ -365,7 +365,7 @@ def view_runner(
 ) -> StoreRunner:
     """Serve a state that was read from `file`, read-only. The caller must close the state afterwards.
 
-    `contents` makes the snapshot for clients, if it differs from the file. `require_unchanged` raises `SOURCE_CHANGED` if another
+    `contents` makes the snapshot for clients, if it differs from the file. `require_unchanged` raises `SourceChanged` if another
     process has changed the file. From then on, no client is answered.
     """
     founder = options.store.founder

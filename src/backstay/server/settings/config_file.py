@@ -48,15 +48,15 @@ _NESTED = frozenset(name for table in _TABLES.values() for name in table.values(
 
 
 def read_settings(content: bytes, path: str) -> tuple[dict[str, Given], list[Notice]]:
-    """The settings in a file, as texts in the syntax of flags. Raises `SETTING_INVALID`."""
+    """The settings in a file, as texts in the syntax of flags. Raises `SettingInvalid`."""
     try:
         document = load_yaml(content)
     except ValueError as problem:
-        raise errors.SETTING_INVALID.error(f"`{path}` is not valid YAML", where=path, why=str(problem)) from None
+        raise errors.SettingInvalid(f"`{path}` is not valid YAML", where=path, why=str(problem)) from None
     if document is None:
         document = {}
     if not isinstance(document, dict):
-        raise errors.SETTING_INVALID.error(f"`{path}` must contain lines such as `name: value`", where=path)
+        raise errors.SettingInvalid(f"`{path}` must contain lines such as `name: value`", where=path)
     found: dict[str, Given] = {}
     notices: list[Notice] = []
     for key, name, value in _entries(document, path, notices):
@@ -72,7 +72,7 @@ def _entries(document: Mapping[Any, Any], path: str, notices: list[Notice]) -> I
         table = _TABLES.get(key) if isinstance(key, str) else None
         if table is not None and value is not None:
             if not isinstance(value, dict):
-                raise errors.SETTING_INVALID.error(
+                raise errors.SettingInvalid(
                     f"`{key}:` must be followed by indented lines such as `name: value`", where=f"{path}, {key}"
                 )
             for inner, inner_value in value.items():
@@ -81,7 +81,7 @@ def _entries(document: Mapping[Any, Any], path: str, notices: list[Notice]) -> I
                 else:
                     notices.append(_unknown(path, f"{key}.{inner}"))
         elif key == "discovery-config":
-            raise errors.SETTING_UNSUPPORTED.error(
+            raise errors.SettingUnsupported(
                 "`backstay serve` does not support discovery services",
                 where=f"{path}, {key}",
                 next_step=FLAGS["discovery-endpoints"].remark,
@@ -118,6 +118,6 @@ def _text(name: str, value: Any, origin: str) -> str | None:
         if isinstance(value, str):
             return value
         wanted = "a string (put it into quotes)"
-    raise errors.SETTING_INVALID.error(
+    raise errors.SettingInvalid(
         f"`{name}` has an invalid value, {value!r}"[:200], where=origin, why=f"it must be {wanted}"
     )

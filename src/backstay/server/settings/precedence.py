@@ -22,7 +22,7 @@ ReadFile = Callable[[str], bytes]
 def gather(
     flags: Mapping[str, str], environment: Mapping[str, str], read_file: ReadFile
 ) -> tuple[dict[str, Given], list[Notice]]:
-    """The text of each setting, by the name of its flag without dashes. Raises `SETTING_INVALID`, and errors of `read_file`."""
+    """The text of each setting, by the name of its flag without dashes. Raises `SettingInvalid`, and errors of `read_file`."""
     path = flags.get(CONFIG_FILE) or environment.get(variable_of(CONFIG_FILE), "")
     if path:
         found, notices = read_settings(read_file(path), path)
@@ -43,7 +43,7 @@ def _add_environment(given: dict[str, Given], environment: Mapping[str, str]) ->
         if name is None:
             notices.append(Notice("unrecognized environment variable", fields={"environment-variable": variable}))
         elif name in given:
-            raise errors.SETTING_INVALID.error(
+            raise errors.SettingInvalid(
                 f"`{variable}` and `--{name}` are both set",
                 where=variable,
                 why="etcd does not accept an environment variable and a flag for the same setting",
@@ -63,7 +63,7 @@ def _present_names(given: Mapping[str, Given], notices: list[Notice]) -> dict[st
         if now != name:
             notices.append(Notice(f"--{name} is now called --{now}", fields={"flag": name}))
             if now in given:
-                raise errors.SETTING_INVALID.error(
+                raise errors.SettingInvalid(
                     f"`--{name}` and `--{now}` are both set",
                     where=setting.origin,
                     why=f"`--{name}` is the old name of `--{now}`",

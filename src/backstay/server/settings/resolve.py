@@ -43,13 +43,13 @@ class Resolved(NamedTuple):
 
 
 def resolve(given: Mapping[str, Given]) -> Resolved:
-    """The settings of one server. Raises `SETTING_INVALID`, `SETTING_UNSUPPORTED`, `SEVERAL_MEMBERS_WANTED`."""
+    """The settings of one server. Raises `SettingInvalid`, `SettingUnsupported`, `SeveralMembersWanted`."""
     texts, notices = Texts(given), list[Notice]()
     for name in given:
         if name in FLAGS:
             _check_support(FLAGS[name], texts, notices)
         elif name != ONLY_IN_FILES:
-            raise errors.SETTING_INVALID.error(f"`{name}` is not a setting of etcd", where=texts.origin(name))
+            raise errors.SettingInvalid(f"`{name}` is not a setting of etcd", where=texts.origin(name))
     _check_times(texts)
     _check_gates(texts)
     name = texts.text("name")
@@ -119,7 +119,7 @@ def _check_support(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
     if default or flag.standing is FlagSupport.SUPPORTED:
         return
     if flag.standing is FlagSupport.REFUSED:
-        raise errors.SETTING_UNSUPPORTED.error(
+        raise errors.SettingUnsupported(
             f"`--{name}={text}` is not supported",
             where=texts.origin(name),
             why=f"`backstay serve` lacks this feature of etcd: {flag.meaning}",
@@ -158,7 +158,7 @@ def _check_cluster(texts: Texts, name: str, peers: tuple[Url, ...]) -> None:
         except ValueError as problem:
             raise texts.invalid("initial-cluster", str(problem)) from None
     if len(members) > 1:
-        raise errors.SEVERAL_MEMBERS_WANTED.error(
+        raise errors.SeveralMembersWanted(
             f"--initial-cluster names {len(members)} members: {', '.join(members)}",
             where=texts.origin("initial-cluster"),
             why="`backstay serve` always runs as a single member",
@@ -248,7 +248,7 @@ def _auth(texts: Texts, notices: list[Notice]) -> dict[str, Any]:
 def _log_outputs(texts: Texts) -> tuple[str, ...]:
     outputs = texts.words("log-outputs") or ("default",)
     if "systemd/journal" in outputs:
-        raise errors.SETTING_UNSUPPORTED.error(
+        raise errors.SettingUnsupported(
             "`--log-outputs=systemd/journal` is not supported",
             where=texts.origin("log-outputs"),
             next_step="omit --log-outputs: the log then goes to stderr, which systemd writes to its journal by default",

@@ -12,7 +12,7 @@ from backstay.text.go_syntax import Url
 
 
 class Texts:
-    """The text of every setting, or its default. All methods raise `SETTING_INVALID`."""
+    """The text of every setting, or its default. All methods raise `SettingInvalid`."""
 
     def __init__(self, given: Mapping[str, Given]) -> None:
         self._given = given
@@ -65,7 +65,7 @@ class Texts:
 
     def invalid(self, name: str, why: str, next_step: str = "") -> BackstayError:
         """The error for an invalid setting."""
-        return errors.SETTING_INVALID.error(
+        return errors.SettingInvalid(
             f"the setting `{name}` is invalid", where=self.origin(name), why=why, next_step=next_step
         )
 

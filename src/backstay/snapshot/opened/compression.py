@@ -27,14 +27,14 @@ DAMAGE = (
 
 
 def pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
-    """The unpacked content of `source`. Raises one of `DAMAGE`, and `FORMAT_INVALID` if unpacking needs too much memory."""
+    """The unpacked content of `source`. Raises one of `DAMAGE`, and `FormatInvalid` if unpacking needs too much memory."""
     try:
         yield from _READERS[kind](source)
     except (lzma.LZMAError, zstd.ZstdError) as problem:
         if "memory" not in str(problem).lower():
             raise
         tool = {"zstd": "zstd -d --long=31", "xz": "xz -d"}[kind]
-        raise errors.FORMAT_INVALID.error(
+        raise errors.FormatInvalid(
             "unpacking the file takes more memory than backstay allows",
             where=where,
             why=str(problem),

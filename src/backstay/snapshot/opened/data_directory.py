@@ -68,8 +68,8 @@ def open_directory(
 
     `findings` has the damage in the log. Entries after the damage are not used. With `adopt_log`, uncommitted entries are used too.
 
-    Raises the errors of `open_file`, `DIRECTORY_IN_USE`, `SOURCE_UNKNOWN` for a directory of another kind, and
-    `DIRECTORY_INCONSISTENT` if database and log do not match. With `database_alone`, such a log is ignored instead.
+    Raises the errors of `open_file`, `DirectoryInUse`, `SourceUnknown` for a directory of another kind, and
+    `DirectoryInconsistent` if database and log do not match. With `database_alone`, such a log is ignored instead.
     """
     member = member_directory(path)
     with contextlib.ExitStack() as opened:
@@ -95,7 +95,7 @@ def open_directory(
         elif file is not None and not segments:
             raise _without_wal(path, file.path, wal_directory or member / "wal")
         else:
-            raise errors.DIRECTORY_INCONSISTENT.error(
+            raise errors.DirectoryInconsistent(
                 f"the database and the log of `{path}` do not match"
                 if file is not None
                 else f"`{path}` has no database, and its log does not have all the data",
@@ -124,7 +124,7 @@ def open_directory(
 
 
 def _without_wal(path: Path, database: Path, wal_directory: Path) -> errors.BackstayError:
-    return errors.DIRECTORY_INCONSISTENT.error(
+    return errors.DirectoryInconsistent(
         f"`{path}` has a database, but not its write-ahead log (WAL)",
         where=str(path),
         why=f"`{wal_directory}` contains no WAL files, and the database alone may be missing the newest writes",
@@ -142,10 +142,10 @@ def is_data_directory(path: Path) -> bool:
 
 
 def member_directory(path: Path) -> Path:
-    """The directory `member` of the data directory `path`. Raises `SOURCE_UNKNOWN` and the errors of `source_error`."""
+    """The directory `member` of the data directory `path`. Raises `SourceUnknown` and the errors of `source_error`."""
     member = _member_of(path)
     if member is None:
-        raise errors.SOURCE_UNKNOWN.error(f"`{path}` is not etcd's data directory", where=str(path))
+        raise errors.SourceUnknown(f"`{path}` is not etcd's data directory", where=str(path))
     return member
 
 

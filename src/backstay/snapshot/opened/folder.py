@@ -65,9 +65,9 @@ def is_repository(folder: Path) -> bool:
 
 
 def snapshot_of(folder: Path) -> Path:
-    """The only snapshot in `folder`. Raises `SOURCE_UNKNOWN`, which names the content of the folder, and `OSError`."""
+    """The only snapshot in `folder`. Raises `SourceUnknown`, which names the content of the folder, and `OSError`."""
     if is_repository(folder):
-        raise errors.SOURCE_UNKNOWN.error(
+        raise errors.SourceUnknown(
             f"`{folder}` is a repository of backups",
             where=str(folder),
             next_step=f"write one of its backups to a file: `{suggest(OWN, 'backstay restore {} --to FILE', folder)}`",
@@ -93,7 +93,7 @@ def snapshot_of(folder: Path) -> Path:
         if folders:
             why += f"; it has these subdirectories: {', '.join(child.name for child in folders[-_MOST_NAMED:])}"
             step = f"specify a subdirectory, such as `{folders[-1]}`, or a snapshot in it"
-    raise errors.SOURCE_UNKNOWN.error(what, where=str(folder), why=why, next_step=step)
+    raise errors.SourceUnknown(what, where=str(folder), why=why, next_step=step)
 
 
 def _judged(head: bytes, name: str) -> tuple[bool | None, str]:

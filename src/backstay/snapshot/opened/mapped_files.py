@@ -35,13 +35,13 @@ _SECTOR = 512
 _SAMPLES = 256
 _COPY_BYTES = 1 << 20
 _ENDS = (KeyboardInterrupt, SystemExit, GeneratorExit)
-"""A change of the file never causes these exceptions, so `SOURCE_CHANGED` does not replace them."""
+"""A change of the file never causes these exceptions, so `SourceChanged` does not replace them."""
 
 
 class MappedFile:
     """A file that is mapped for reading, and must not change until it is closed.
 
-    `close` raises `SOURCE_CHANGED` if the file has changed. If another error is being raised, `SOURCE_CHANGED` replaces it, because
+    `close` raises `SourceChanged` if the file has changed. If another error is being raised, `SourceChanged` replaces it, because
     the change may have caused the other error. A caller that makes a new file from the mapped file must call `require_unchanged`
     before it publishes the new file. Later changes of the mapped file do not matter.
     """
@@ -114,7 +114,7 @@ class MappedFile:
             self._mapping.madvise(mmap.MADV_DONTNEED)
 
     def require_unchanged(self) -> None:
-        """Raise `SOURCE_CHANGED` if the file was written to since it was opened, and `INPUT_OUTPUT` if a page could not be read.
+        """Raise `SourceChanged` if the file was written to since it was opened, and `InputOutput` if a page could not be read.
 
         Files that a running etcd has locked may change. They can be opened only without `refuse_in_use`.
         """
@@ -124,13 +124,11 @@ class MappedFile:
         elif not _is_locked(self._descriptor):
             raise self._changed()
         if now is not None and self._pages is not None and self._pages.lacks_pages:
-            raise errors.INPUT_OUTPUT.error(f"cannot read all of `{shown(self.path)}`", where=shown(self.path))
+            raise errors.InputOutput(f"cannot read all of `{shown(self.path)}`", where=shown(self.path))
         self._is_checked = True
 
     def _changed(self) -> errors.BackstayError:
-        return errors.SOURCE_CHANGED.error(
-            f"`{shown(self.path)}` was changed while it was read", where=shown(self.path)
-        )
+        return errors.SourceChanged(f"`{shown(self.path)}` was changed while it was read", where=shown(self.path))
 
     def close(self) -> None:
         """Unmap the file and release its lock. First calls `require_unchanged`, unless the caller has already called it."""
@@ -156,9 +154,9 @@ class MappedFile:
 
 
 def refuse_locked(descriptor: int, path: Path) -> None:
-    """Lock the file (shared) until `descriptor` is closed. Raises `DIRECTORY_IN_USE` if another process has an exclusive lock."""
+    """Lock the file (shared) until `descriptor` is closed. Raises `DirectoryInUse` if another process has an exclusive lock."""
     if _is_locked(descriptor):
-        raise errors.DIRECTORY_IN_USE.error(
+        raise errors.DirectoryInUse(
             f"`{path}` is in use", where=str(path), why="another process, such as a running etcd, has locked the file"
         )
 
@@ -178,7 +176,7 @@ def trailer_of(file: Buffer) -> bytes | None:
 
 
 def refuse_living(path: Path) -> None:
-    """Raise `DIRECTORY_IN_USE` for the database of a running etcd, because its writes would look like damage."""
+    """Raise `DirectoryInUse` for the database of a running etcd, because its writes would look like damage."""
     if file_status.is_file(path):
         MappedFile(path, refuse_in_use=True).close()
 
@@ -198,7 +196,7 @@ def _open_for_reading(path: Path) -> int:
     step = (
         "write the data to a file first, and specify the file, which may be compressed" if stat.S_ISFIFO(mode) else ""
     )
-    raise errors.SOURCE_UNKNOWN.error(f"`{path}` is {kind}", where=str(path), next_step=step)
+    raise errors.SourceUnknown(f"`{path}` is {kind}", where=str(path), next_step=step)
 
 
 def _copy(source: int, target: int, size: int) -> None:
@@ -220,7 +218,7 @@ def source_error(problem: OSError, path: Path) -> errors.BackstayError:
     if problem.errno in (errno.ENOENT, errno.ENOTDIR):
         if _ADDRESS.match(str(path)):
             step = "download the file first, and specify the downloaded file"
-        return errors.SOURCE_NOT_FOUND.error(f"`{path}` does not exist", where=where, next_step=step)
+        return errors.SourceNotFound(f"`{path}` does not exist", where=where, next_step=step)
     if problem.errno in (errno.EACCES, errno.EPERM):
-        return errors.SOURCE_UNREADABLE.error(f"cannot read `{shown(path)}`", where=where, why=why, next_step=step)
-    return errors.INPUT_OUTPUT.error(f"cannot read `{shown(path)}`", where=where, why=why, next_step=step)
+        return errors.SourceUnreadable(f"cannot read `{shown(path)}`", where=where, why=why, next_step=step)
+    return errors.InputOutput(f"cannot read `{shown(path)}`", where=where, why=why, next_step=step)

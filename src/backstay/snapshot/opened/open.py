@@ -30,13 +30,13 @@ def open_store(
 ) -> OpenedStore:
     """Open a snapshot file, a data directory (with its log in `wal_directory`, if that is given), or a folder with one snapshot.
 
-    Raises the errors of `open_file` and `open_directory`, `USAGE` if the log is to be adopted but `path` is only the database, and
-    `SOURCE_UNKNOWN` for a folder with no snapshot or more than one.
+    Raises the errors of `open_file` and `open_directory`, `Usage` if the log is to be adopted but `path` is only the database, and
+    `SourceUnknown` for a folder with no snapshot or more than one.
     """
     adopt_log = unpacking is not None and unpacking.adopt_log
     if not file_status.is_dir(path):
         if adopt_log and lacks_its_log(path):
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"--adopt-log needs the write-ahead log, but `{path}` is only the database",
                 where="--adopt-log",
                 next_step=f"specify the data directory: {path.absolute().parents[2]}",
@@ -70,9 +70,9 @@ def lacks_its_log(path: Path) -> bool:
 def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking | None = None) -> OpenedStore:
     """Open a snapshot file or a bare `db`. The file may be compressed or encrypted; `unpacking` has the settings for such files.
 
-    With `refuse_in_use`, the file has a shared lock while it is open, and `DIRECTORY_IN_USE` is raised if a running etcd uses it.
-    Raises `SOURCE_NOT_FOUND`, `SOURCE_UNREADABLE`, `SOURCE_UNKNOWN`, `SOURCE_CHANGED`, the errors of `unpacked`, `NoSnapshot` for a
-    file of another known kind, and `FORMAT_INVALID` (`FormatError`) for a file of an unknown kind.
+    With `refuse_in_use`, the file has a shared lock while it is open, and `DirectoryInUse` is raised if a running etcd uses it.
+    Raises `SourceNotFound`, `SourceUnreadable`, `SourceUnknown`, `SourceChanged`, the errors of `unpacked`, `NoSnapshot` for a
+    file of another known kind, and `FormatInvalid` (`FormatError`) for a file of an unknown kind.
     """
     with ExitStack() as opened:
         file = MappedFile(path, refuse_in_use=refuse_in_use)
@@ -86,7 +86,7 @@ def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking |
             packed.close()
             head = bytes(file.buffer[:HEAD_BYTES])
         if not file.size:
-            raise errors.FORMAT_INVALID.error(
+            raise errors.FormatInvalid(
                 f"`{shown(path)}` is empty",
                 where=shown(path),
                 next_step="the backup failed, or the disk was full: use the previous backup, or another copy",

@@ -65,7 +65,7 @@ class OpenedStore(Closing):
         self._files = list(files)
 
     def require_unchanged(self) -> None:
-        """Raise `SOURCE_CHANGED` if any file has changed since it was opened.
+        """Raise `SourceChanged` if any file has changed since it was opened.
 
         Call this before publishing a file that was made from the store.
         """

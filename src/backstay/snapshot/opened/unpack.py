@@ -62,7 +62,7 @@ class Unpacking:
 def unpacked(source: BinaryIO, path: Path, unpacking: Unpacking) -> Iterator[BinaryIO]:
     """The innermost content of `source`, the open file at `path`; `source` itself if it is not compressed or encrypted.
 
-    Raises `DECRYPTION_FAILED`, `GPG_MISSING`, `BACKUP_UNPACKABLE`, `TARGET_FULL`.
+    Raises `DecryptionFailed`, `GpgMissing`, `BackupUnpackable`, `TargetFull`.
     """
     with ExitStack() as files:
         current, name, room = source, path.name, _Room(unpacking, path)
@@ -81,7 +81,7 @@ def unpacked(source: BinaryIO, path: Path, unpacking: Unpacking) -> Iterator[Bin
             current = cast(BinaryIO, target)
             name = name.rpartition(".")[0] or name
         if packing(_peek(current), name):
-            raise errors.BACKUP_UNPACKABLE.error(
+            raise errors.BackupUnpackable(
                 f"the file is compressed or encrypted more than {MOST_LAYERS} times",
                 where=shown(path),
                 next_step="unpack the file with the tools that packed it, and specify the unpacked file",
@@ -109,7 +109,7 @@ def _unwrap(kind: str, source: BinaryIO, target: _Bounded, unpacking: Unpacking,
         for piece in pieces(kind, source, shown(path)):
             target.write(piece)
     except compression.DAMAGE as problem:
-        raise errors.BACKUP_UNPACKABLE.error(
+        raise errors.BackupUnpackable(
             f"the file cannot be unpacked as {kind}", where=shown(path), why=str(problem)
         ) from problem
 
@@ -128,10 +128,10 @@ class _Room:
         return self._unpacking.directory
 
     def take(self, size: int) -> None:
-        """Count `size` bytes. Raises `BACKUP_UNPACKABLE`."""
+        """Count `size` bytes. Raises `BackupUnpackable`."""
         self._left -= size
         if self._left < 0:
-            raise errors.BACKUP_UNPACKABLE.error(
+            raise errors.BackupUnpackable(
                 f"the unpacked file would be larger than {size_text(self._unpacking.largest_bytes)}",
                 where=shown(self._path),
                 next_step="if the snapshot is really so large, unpack it yourself, and specify the unpacked file",

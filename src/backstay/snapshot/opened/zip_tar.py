@@ -65,7 +65,7 @@ class _IndexTooLargeError(RuntimeError):
 def snapshot_pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
     """The bytes of the only snapshot in an archive.
 
-    Raises `NoSnapshot` if the archive has no snapshot or several, `DECRYPTION_FAILED` for a zip with a password, and one of
+    Raises `NoSnapshot` if the archive has no snapshot or several, `DecryptionFailed` for a zip with a password, and one of
     `compression.DAMAGE`.
     """
     reader = _IndexReader(source)
@@ -85,13 +85,13 @@ def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
         if zipfile.ZipInfo.is_dir(member):
             continue
         if member.flag_bits & _ENCRYPTED:
-            raise errors.DECRYPTION_FAILED.error(
+            raise errors.DecryptionFailed(
                 "the zip file has a password",
                 where=where,
                 next_step=f"unpack it with `7z x {where}`, which asks for the password, and specify the unpacked file",
             )
         if member.compress_type == zipfile.ZIP_LZMA:  # Python's zipfile cannot limit the memory that this needs
-            raise errors.FORMAT_INVALID.error(
+            raise errors.FormatInvalid(
                 "backstay cannot read a zip file that is compressed with LZMA",
                 where=where,
                 next_step=f"unpack it with `7z x {where}`, and specify the unpacked file",

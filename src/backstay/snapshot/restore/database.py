@@ -123,7 +123,7 @@ def convert_database(
 def _prove(
     file: DurableFile, path: Path, plan: RestorePlan, progress: Progress, is_written: Callable[[mmap.mmap, int], bool]
 ) -> RestoreResult:
-    """Read the new database back. Raises `RESTORE_UNPROVEN` if it differs from the plan.
+    """Read the new database back. Raises `RestoreUnproven` if it differs from the plan.
 
     `is_written` gets the content of the file and etcd's HASH of it, and tells whether that is what the caller wrote.
     """
@@ -143,7 +143,7 @@ def _prove(
                     f"its compact revision is {inspection.compact_revision}, not {plan.compact_revision_after}"
                 )
             if faults:
-                raise errors.RESTORE_UNPROVEN.error(
+                raise errors.RestoreUnproven(
                     "the new database on the disk differs from what backstay wrote",
                     where=str(path),
                     why="\n".join(faults[:5]),
@@ -151,7 +151,7 @@ def _prove(
             answer = inspection.hash_kv
             assert answer is not None  # `hash_kv` is None only if there are findings
     except FormatError as problem:
-        raise errors.RESTORE_UNPROVEN.error(
+        raise errors.RestoreUnproven(
             "the new database was written, but cannot be read back", where=str(path), why=str(problem)
         ) from problem
     progress.advance(size)
@@ -177,7 +177,7 @@ def copy_database(disk: Disk, source: Path, path: Path, progress: Progress) -> N
             position = 0
             while chunk := original.read(_COPY_BYTES):
                 if written[position : position + len(chunk)] != chunk:
-                    raise errors.RESTORE_UNPROVEN.error(
+                    raise errors.RestoreUnproven(
                         "backstay copied the restored database into the directory of another member, but the copy has different "
                         "bytes",
                         where=str(path),

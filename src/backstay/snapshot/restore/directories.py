@@ -35,7 +35,7 @@ _OF_FILE_SYSTEMS = {"lost+found"}
 
 
 def refuse_occupied_targets(targets: tuple[Target, ...], parent: Path | None) -> None:
-    """Raise `TARGET_EXISTS`, with etcd's message, unless every target is absent or an empty directory."""
+    """Raise `TargetExists`, with etcd's message, unless every target is absent or an empty directory."""
     directories = [(parent, "directory")] if parent is not None else []
     for target in targets:
         directories.append((target.directory, "data-dir"))
@@ -50,7 +50,7 @@ def refuse_occupied_targets(targets: tuple[Target, ...], parent: Path | None) ->
         except (BackstayError, OSError) as problem:
             what = f'{flag} "{path}" ' + ("exists" if flag == "wal-dir" else "not empty or could not be read")
             step = advice(_BESIDE) if os.path.isdir(path / "member") else ""
-            raise errors.TARGET_EXISTS.error(what, where=str(path), why=str(problem), next_step=step) from problem
+            raise errors.TargetExists(what, where=str(path), why=str(problem), next_step=step) from problem
 
 
 def is_volume(path: Path) -> bool:
@@ -65,7 +65,7 @@ def _refuse_log_among_data(directory: Path, log_directory: Path) -> None:
     """Refuse a log directory that also contains the database, because etcd requires separate directories."""
     data, log = directory.absolute(), log_directory.absolute()
     if log in (data, data / "member", data / "member" / "snap"):
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f'--wal-dir "{log_directory}" would also contain the new database',
             where=str(log_directory),
             why="etcd needs a separate directory for its write-ahead log",

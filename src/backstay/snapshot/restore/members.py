@@ -67,12 +67,12 @@ class NewCluster:
         return ConfState(voters=self.voters)
 
     def member(self, name: str) -> Member:
-        """The member of this name. Raises `MEMBERSHIP_INVALID`."""
+        """The member of this name. Raises `MembershipInvalid`."""
         for member in self.members:
             if member.name == name:
                 return member
         names = ", ".join(member.name for member in self.members) or "none"
-        raise errors.MEMBERSHIP_INVALID.error(
+        raise errors.MembershipInvalid(
             f"couldn't find local name {_quoted(name)} in the initial cluster configuration",
             where="--name",
             why=f"--initial-cluster lists these members: {names}",
@@ -80,7 +80,7 @@ class NewCluster:
 
 
 def new_cluster(initial_cluster: str = f"{DEFAULT_NAME}={DEFAULT_PEER_URLS}", token: str = DEFAULT_TOKEN) -> NewCluster:
-    """The cluster that `name=url,name=url,...` describes. Raises `MEMBERSHIP_INVALID`."""
+    """The cluster that `name=url,name=url,...` describes. Raises `MembershipInvalid`."""
     urls_by_name: dict[str, list[str]] = {}
     for part in initial_cluster.split(","):
         name, _, url = part.partition("=")
@@ -97,7 +97,7 @@ def new_cluster(initial_cluster: str = f"{DEFAULT_NAME}={DEFAULT_PEER_URLS}", to
     )
     identifiers = [member.id for member in members]
     if 0 in identifiers or len(set(identifiers)) < len(identifiers):
-        raise errors.MEMBERSHIP_INVALID.error(
+        raise errors.MembershipInvalid(
             "two members would have the same id, or one would have the id 0",
             where="--initial-cluster",
             next_step="specify a different --initial-cluster-token, from which the ids are computed",
@@ -106,7 +106,7 @@ def new_cluster(initial_cluster: str = f"{DEFAULT_NAME}={DEFAULT_PEER_URLS}", to
 
 
 def check_advertised(member: Member, advertised: str) -> None:
-    """Raise `MEMBERSHIP_INVALID` unless `advertised`, a comma-separated list, has exactly the peer URLs of `member`."""
+    """Raise `MembershipInvalid` unless `advertised`, a comma-separated list, has exactly the peer URLs of `member`."""
     urls = sorted(checked_url(element.strip()) for element in advertised.split(","))
     if urls == sorted(member.peer_urls):
         return
@@ -117,14 +117,14 @@ def check_advertised(member: Member, advertised: str) -> None:
     else:
         extra = ",".join(url for url in urls if url not in member.peer_urls)
         what = f"--initial-advertise-peer-urls has {extra} but missing from --initial-cluster={wanted}"
-    raise errors.MEMBERSHIP_INVALID.error(what, where="--initial-advertise-peer-urls")
+    raise errors.MembershipInvalid(what, where="--initial-advertise-peer-urls")
 
 
 def check_names_for_directories(members: Sequence[Member]) -> None:
-    """Refuse member names that cannot be part of a directory's name. Raises `MEMBERSHIP_INVALID`."""
+    """Refuse member names that cannot be part of a directory's name. Raises `MembershipInvalid`."""
     for member in members:
         if not _NAME_IN_A_PATH.fullmatch(member.name) or member.name in (".", ".."):
-            raise errors.MEMBERSHIP_INVALID.error(
+            raise errors.MembershipInvalid(
                 f"the member name {_quoted(member.name)} cannot be the name of a directory",
                 where="--initial-cluster",
                 next_step="restore this member alone with --name and --data-dir",
@@ -132,7 +132,7 @@ def check_names_for_directories(members: Sequence[Member]) -> None:
 
 
 def checked_url(url: str) -> str:
-    """Return `url`, or raise `MEMBERSHIP_INVALID` with etcd's message if it is not a valid peer URL."""
+    """Return `url`, or raise `MembershipInvalid` with etcd's message if it is not a valid peer URL."""
     scheme, separator, rest = url.partition("://")
     if not separator or scheme not in _NETWORK_SCHEMES + _SOCKET_SCHEMES:
         raise _refused(f"URL scheme must be http, https, unix, or unixs: {url}", url)
@@ -150,7 +150,7 @@ def _refuse_duplicates(urls_by_name: dict[str, list[str]]) -> None:
     every = [url for urls in urls_by_name.values() for url in urls]
     if len(set(every)) < len(every):
         listed = ",".join(sorted(f"{name}={url}" for name, urls in urls_by_name.items() for url in urls))
-        raise errors.MEMBERSHIP_INVALID.error(
+        raise errors.MembershipInvalid(
             f"initial cluster {listed} has duplicate url",
             where="--initial-cluster",
             next_step="give each member its own URL in --initial-cluster",
@@ -158,7 +158,7 @@ def _refuse_duplicates(urls_by_name: dict[str, list[str]]) -> None:
 
 
 def _refused(what: str, url: str) -> errors.BackstayError:
-    return errors.MEMBERSHIP_INVALID.error(
+    return errors.MembershipInvalid(
         what, where=url, next_step="write each peer URL as https://HOST:PORT or http://HOST:PORT"
     )
 

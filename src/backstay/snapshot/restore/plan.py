@@ -119,14 +119,14 @@ def make_plan(
 ) -> RestorePlan:
     """The plan. With `offers_options`, its notices name options of `snapshot restore`.
 
-    Raises `USAGE` for a bump after which the new cluster would run out of revisions.
+    Raises `Usage` for a bump after which the new cluster would run out of revisions.
     """
     bump = _bump(facts, changes)
     assert bump > 1 or not changes.dropped_ttl
     # etcd's tool adds the bump to the revision of the newest record, even if the compact revision is higher: docs/decisions/0002.
     after = Revision(facts.revision + bump + _deletions(facts, changes))
     if after > mvcc.MAX_REVISION - (ROOM_TO_WRITE if bump else 0):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"revision {facts.revision} cannot be raised by {bump}",
             why=f"the highest possible revision is {mvcc.MAX_REVISION}, and every write needs a new one",
             next_step="specify a lower --bump-revision, or --keep-revision",

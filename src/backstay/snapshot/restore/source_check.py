@@ -81,7 +81,7 @@ def open_source(
 ) -> OpenedStore:
     """Open a source for a restore; the caller must close it. `wal_directory` is for a log outside the data directory.
 
-    Raises the errors of `open_store`, and `TRAILER_MISSING` for a file without a SHA-256 unless `skip_hash_check` is set.
+    Raises the errors of `open_store`, and `TrailerMissing` for a file without a SHA-256 unless `skip_hash_check` is set.
     """
     store = open_store(path, wal_directory=wal_directory, unpacking=unpacking)
     try:
@@ -96,7 +96,7 @@ def open_source(
 def _missing_trailer(path: Path, missing_bytes: int) -> errors.BackstayError:
     what = "snapshot missing hash but --skip-hash-check=false"
     if missing_bytes:
-        return errors.TRAILER_MISSING.error(
+        return errors.TrailerMissing(
             what,
             where=shown(path),
             why=f"{missing_bytes} bytes are missing at the end: the file is incomplete",
@@ -104,8 +104,8 @@ def _missing_trailer(path: Path, missing_bytes: int) -> errors.BackstayError:
         )
     directory = data_directory_of(path)
     if directory is None:
-        return errors.TRAILER_MISSING.error(what, where=shown(path))
-    return errors.TRAILER_MISSING.error(
+        return errors.TrailerMissing(what, where=shown(path))
+    return errors.TrailerMissing(
         what,
         where=shown(path),
         why=f"this is the database inside the data directory `{directory}`; the newest writes may be only in the log there",
@@ -150,7 +150,7 @@ class SourceDigest:
         self._digest.__exit__(kind, problem, trace)
 
     def require(self) -> None:
-        """Wait for the digest. Raises `TRAILER_MISMATCH` if it differs from the SHA-256 at the end of the file."""
+        """Wait for the digest. Raises `TrailerMismatch` if it differs from the SHA-256 at the end of the file."""
         found = self._digest.result()
         if self._store.trailer is not None and found != self._store.trailer:
             raise _wrong_trailer(self._store, found)
@@ -159,7 +159,7 @@ class SourceDigest:
 def examine(
     store: OpenedStore, *, skip_hash_check: bool, progress: Progress, digest: PendingDigest | None = None
 ) -> SourceFacts:
-    """Read the whole source once. Raises `TRAILER_MISMATCH` if its SHA-256 is wrong, and `SNAPSHOT_INVALID` if it is damaged.
+    """Read the whole source once. Raises `TrailerMismatch` if its SHA-256 is wrong, and `SnapshotInvalid` if it is damaged.
 
     With a `digest`, this function assumes that the SHA-256 is correct, and the caller must check it later with `digest.require`.
     """
@@ -239,7 +239,7 @@ def _wrong_trailer(store: OpenedStore, digest: bytes) -> errors.BackstayError:
     expected, found = list(store.trailer or b""), list(digest)
     # Decimal numbers in brackets, as in the message of etcd's tools.
     what = f"expected sha256 {expected}, got {found}".replace(", ", " ").replace("] got", "], got")
-    return errors.TRAILER_MISMATCH.error(what, where=shown(store.path))
+    return errors.TrailerMismatch(what, where=shown(store.path))
 
 
 def _refuse_damaged(path: Path, found: Iterable[Finding]) -> None:
@@ -248,7 +248,7 @@ def _refuse_damaged(path: Path, found: Iterable[Finding]) -> None:
         return
     listed = "\n".join(str(finding) for finding in damage[:_MAX_LISTED])
     more = f"\nand {len(damage) - _MAX_LISTED} more" if len(damage) > _MAX_LISTED else ""
-    raise errors.SNAPSHOT_INVALID.error(
+    raise errors.SnapshotInvalid(
         "the source is damaged, so it was not restored",
         where=shown(path),
         why=listed + more,

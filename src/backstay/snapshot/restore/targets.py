@@ -14,7 +14,7 @@ from backstay.snapshot.restore.plan import Target
 def own_target(
     cluster: NewCluster, name: str | None, data_directory: str, wal_directory: str | None, advertised: str | None
 ) -> Target:
-    """The target for one member: `data_directory`, or NAME.etcd if `data_directory` is empty. Raises `MEMBERSHIP_INVALID`."""
+    """The target for one member: `data_directory`, or NAME.etcd if `data_directory` is empty. Raises `MembershipInvalid`."""
     # An empty value, for example from an unset variable, is an error. It does not select the default.
     own = cluster.member(members.DEFAULT_NAME if name is None else name)
     members.check_advertised(own, members.DEFAULT_PEER_URLS if advertised is None else advertised)
@@ -25,10 +25,10 @@ def own_target(
 
 
 def all_targets(cluster: NewCluster, parent: Path) -> tuple[Target, ...]:
-    """A directory NAME.etcd in `parent` for every member. Raises `MEMBERSHIP_INVALID`."""
+    """A directory NAME.etcd in `parent` for every member. Raises `MembershipInvalid`."""
     members.check_names_for_directories(cluster.members)
     if not cluster.members:
-        raise errors.MEMBERSHIP_INVALID.error(
+        raise errors.MembershipInvalid(
             "--initial-cluster has no member",
             where="--initial-cluster",
             next_step="list all members: --initial-cluster NAME=URL,NAME=URL",

@@ -47,6 +47,6 @@ def new_log(member: Member, cluster: NewCluster) -> bytes:
 def _prove_log(written: bytes, wanted: bytes, path: Path) -> None:
     log = read_log([Segment(LOG_NAME, written)])
     if written != wanted or log.findings or log.torn:
-        raise errors.RESTORE_UNPROVEN.error(
+        raise errors.RestoreUnproven(
             "the new write-ahead log on the disk differs from what backstay wrote", where=str(path)
         )

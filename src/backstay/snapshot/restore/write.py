@@ -42,8 +42,8 @@ def restore(
     """Carry out `plan`: write the directories of `targets`. They are published only if `digest` is correct.
 
     `spare` is the file of `store`, if it is a temporary file on the file system of the targets: it may become the new database.
-    For several members, `parent` contains the directories, and is published as a whole. Raises `TARGET_EXISTS`, `TARGET_FULL`,
-    `TARGET_UNWRITABLE`, `INPUT_OUTPUT`, and `RESTORE_UNPROVEN` if a file differs from what was written.
+    For several members, `parent` contains the directories, and is published as a whole. Raises `TargetExists`, `TargetFull`,
+    `TargetUnwritable`, `InputOutput`, and `RestoreUnproven` if a file differs from what was written.
     """
     members = [(cluster.member(target.name), target) for target in targets]
     refuse_occupied_targets(targets, parent)

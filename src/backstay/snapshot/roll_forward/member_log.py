@@ -59,7 +59,7 @@ class MemberLog(Closing):
         return max(self.stretches.highest_index, applied, *(name.index for name in names if name is not None))
 
     def require_unchanged(self) -> None:
-        """Raise `SOURCE_CHANGED` if a file of the log has changed since it was opened."""
+        """Raise `SourceChanged` if a file of the log has changed since it was opened."""
         for file in self._files:
             file.require_unchanged()
 
@@ -74,7 +74,7 @@ def open_log(
     """Open and check the log of the data directory `path`; `wal_directory` is for a log outside of it. Damage raises no error.
 
     Without `refuse_in_use`, an etcd may run or start on the directory meanwhile, and the log is read as it is now.
-    Raises `DIRECTORY_IN_USE`, `SOURCE_UNKNOWN` and the errors of `source_error`.
+    Raises `DirectoryInUse`, `SourceUnknown` and the errors of `source_error`.
     """
     progress = progress or SilentProgress()
     # A log on a disk of its own may be all that is left.

@@ -54,13 +54,13 @@ class _Doubt:
 
 
 def unproven(log: MemberLog, why: str, next_step: str = "") -> BackstayError:
-    """The error `ROLL_FORWARD_UNPROVEN`."""
+    """The error `RollForwardUnproven`."""
     what = f"the backup cannot be rolled forward with the log of `{log.path}`"
-    return errors.ROLL_FORWARD_UNPROVEN.error(what, where=str(log.path), why=why, next_step=next_step)
+    return errors.RollForwardUnproven(what, where=str(log.path), why=why, next_step=next_step)
 
 
 def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
-    """Check the rules 1 to 3. Raises `ROLL_FORWARD_UNPROVEN`, and `FormatError` if the backup is damaged."""
+    """Check the rules 1 to 3. Raises `RollForwardUnproven`, and `FormatError` if the backup is damaged."""
     if backup.item(schema.META, schema.SALVAGED) is not None:
         raise unproven(log, "the backup was salvaged, so it may lack records on which later writes depend")
     index = consistent_index(backup.database)

@@ -2,7 +2,7 @@
 
 All three functions take the same arguments. `backup` is an opened file. With `adopt_log`, uncommitted entries are used too, as for
 a data directory. `archive` are records that the archive has of the time after the backup, in order. All raise
-`ROLL_FORWARD_UNPROVEN`, `FormatError` if the backup is damaged, and `SOURCE_CHANGED`.
+`RollForwardUnproven`, `FormatError` if the backup is damaged, and `SourceChanged`.
 """
 
 from collections import deque
@@ -61,7 +61,7 @@ def save(
     skip_hash_check: bool = False,
     progress: Progress | None = None,
 ) -> RollForward:
-    """Write the snapshot `target`. Also raises `TRAILER_MISMATCH`, and the errors of `durable_file`."""
+    """Write the snapshot `target`. Also raises `TrailerMismatch`, and the errors of `durable_file`."""
     roll = _Roll(backup, log, adopt_log, archive, progress or SilentProgress(), skip_hash_check=skip_hash_check)
     with durable_file(disk, target) as file:
         return roll.write(file, target, is_scratch=False)

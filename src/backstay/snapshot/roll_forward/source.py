@@ -37,10 +37,10 @@ def open_rolled_source(
 ) -> Iterator[RolledSource]:
     """Verify the snapshot `path`, and roll it forward with the log of the data directory `directory`, into a temporary file.
 
-    Raises `USAGE` if `path` is a data directory, and the errors of `open_source`, `examine`, `open_log` and `open_rolled`.
+    Raises `Usage` if `path` is a data directory, and the errors of `open_source`, `examine`, `open_log` and `open_rolled`.
     """
     if file_status.is_dir(path) and is_data_directory(path):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"--roll-forward needs a backup, but `{path}` is a data directory",
             where="--roll-forward",
             next_step="specify the backup as SOURCE, and the data directory after --roll-forward",

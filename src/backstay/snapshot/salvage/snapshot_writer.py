@@ -22,7 +22,7 @@ from backstay.text.values import NO_COMPACTION, LeaseId
 
 
 def write(salvage: Salvage, target: Path, *, disk: Disk, progress: Progress) -> str:
-    """Write the snapshot `target`; returns its SHA-256. Raises the errors of `durable_file`, and `RESTORE_UNPROVEN`."""
+    """Write the snapshot `target`; returns its SHA-256. Raises the errors of `durable_file`, and `RestoreUnproven`."""
     try:
         return _write(salvage, target, disk, progress)
     except errors.RestoreUnproven:
@@ -76,7 +76,7 @@ def _meta(salvage: Salvage, found: Mapping[bytes, bytes]) -> dict[bytes, bytes]:
 
 
 def _refuse_unsound(written: Path, target: Path, progress: Progress) -> None:
-    """Raise `RESTORE_UNPROVEN` if the new file fails the verification, because a server would not notice the damage."""
+    """Raise `RestoreUnproven` if the new file fails the verification, because a server would not notice the damage."""
     with open_file(written) as store:
         verification = verify(store, Level.COHERENT, progress=progress)
     wrong = [
@@ -85,7 +85,7 @@ def _refuse_unsound(written: Path, target: Path, progress: Progress) -> None:
         if finding.severity is Severity.ERROR or finding.code == VERSION_GAP.code
     ]
     if wrong:
-        raise errors.RESTORE_UNPROVEN.error(
+        raise errors.RestoreUnproven(
             "the salvaged file failed the verification, so backstay deleted it",
             where=str(target),
             why="\n".join(wrong[:5]),

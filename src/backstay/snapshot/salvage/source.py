@@ -40,14 +40,14 @@ class DamagedStore:
     files: tuple[MappedFile, ...]
 
     def require_unchanged(self) -> None:
-        """Raise `SOURCE_CHANGED` if any file was written to since it was opened."""
+        """Raise `SourceChanged` if any file was written to since it was opened."""
         for file in self.files:
             file.require_unchanged()
 
 
 @contextmanager
 def open_damaged(path: Path, unpacking: Unpacking) -> Iterator[DamagedStore]:
-    """Open `path`. Raises `SOURCE_NOT_FOUND`, `SOURCE_UNREADABLE`, `DIRECTORY_IN_USE`, the errors of unpacking, `NoSnapshot`."""
+    """Open `path`. Raises `SourceNotFound`, `SourceUnreadable`, `DirectoryInUse`, the errors of unpacking, `NoSnapshot`."""
     with ExitStack() as opened:
         if file_status.is_dir(path) and is_data_directory(path):
             yield _directory(opened, path, unpacking)

@@ -66,7 +66,7 @@ def answers_only_of(member_id: MemberId, ask: Callable[[Revision], HashKV]) -> C
         answer = ask(revision)
         if answer.member_id not in (None, 0, member_id):
             why = f"member {hex_id(answer.member_id)} answers at this address, not member {hex_id(member_id)}"
-            raise errors.REQUEST_REFUSED.error(
+            raise errors.RequestRefused(
                 f"cannot compare the snapshot with the data of member {hex_id(member_id)}, because its address leads to another "
                 "member",
                 why=why,
@@ -188,7 +188,7 @@ def refusal_of(sender: HashSource, comparisons: Sequence[Comparison]) -> Backsta
     different = [comparison for comparison in comparisons if comparison.verdict is Verdict.DIFFERENT]
     if not different:
         return None
-    return errors.MEMBERS_DISAGREE.error(
+    return errors.MembersDisagree(
         f"not all members have the same keys as {sender}",
         where=", ".join(comparison.endpoint for comparison in different),
         why="\n".join(f"{comparison.endpoint}: {comparison.why}" for comparison in different),

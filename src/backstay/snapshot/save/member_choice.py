@@ -67,7 +67,7 @@ def running_source(
     """Choose a member among the endpoints of `options`. The snapshot can then be compared with all other members.
 
     If none of them has a quorum, the other members are tried, unless the endpoint `is_named`: then the user wants this copy.
-    With a `sender`, that member is chosen. Raises `NO_HEALTHY_ENDPOINT`, or the error of the only endpoint.
+    With a `sender`, that member is chosen. Raises `NoHealthyEndpoint`, or the error of the only endpoint.
     """
     with contextlib.closing(_Clients(options, clock)) as clients:
         healths = health_of([clients.of(endpoint) for endpoint in dict.fromkeys(options.endpoints)])

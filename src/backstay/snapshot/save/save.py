@@ -123,8 +123,8 @@ def save(
     `beside` is called with the temporary path when the file is complete but not verified yet, so that a backup can already read it.
     With `beside`, the report has the `classification` of the records.
 
-    Raises `TARGET_EXISTS`, `TARGET_UNWRITABLE`, `TARGET_FULL`, `INPUT_OUTPUT`, `STREAM_BROKEN`, `SNAPSHOT_INVALID`,
-    `MEMBERS_DISAGREE`, and errors of the stream. After any error, no file is left.
+    Raises `TargetExists`, `TargetUnwritable`, `TargetFull`, `InputOutput`, `StreamBroken`, `SnapshotInvalid`,
+    `MembersDisagree`, and errors of the stream. After any error, no file is left.
     """
     disk, clock, progress = disk or LocalDisk(), clock or SystemClock(), progress or SilentProgress()
     began = clock.monotonic()
@@ -280,7 +280,7 @@ def _is_tie(sender: HashSource, comparisons: Sequence[Comparison]) -> bool:
 
 
 def _require_majority(sender: HashSource, comparisons: Sequence[Comparison]) -> None:
-    """Raise `MEMBERS_DISAGREE` unless more members have the data of the snapshot than any other data."""
+    """Raise `MembersDisagree` unless more members have the data of the snapshot than any other data."""
     votes = len(agreeing_with_snapshot(sender.member_id, comparisons))
     other_group = largest_other_group(comparisons)
     refusal = refusal_of(sender, comparisons)
@@ -315,7 +315,7 @@ def _staleness(source: SnapshotSource, revision: Revision) -> Iterator[Finding]:
 def _refuse_outdated(source: SnapshotSource, revision: Revision) -> None:
     """Older releases send whichever file has the path of their database. An old copy has the right hash for its own revision."""
     if source.is_alone and revision < source.revision:
-        raise errors.SNAPSHOT_INVALID.error(
+        raise errors.SnapshotInvalid(
             "etcd has sent a snapshot that lacks its newest writes",
             where=source.hashes.endpoint,
             why=f"the snapshot has revision {revision}, but etcd had revision {source.revision} before it began to send; "

@@ -45,7 +45,7 @@ def receive(
     """Write `chunks` to `file`.
 
     `size_known` is called with the size of the whole file before anything is written, and `written` with the size of each piece
-    after it was written. Raises `STREAM_BROKEN` for too few or too many bytes, `SNAPSHOT_INVALID` if the SHA-256 differs, errors
+    after it was written. Raises `StreamBroken` for too few or too many bytes, `SnapshotInvalid` if the SHA-256 differs, errors
     of the stream, and `OSError`.
     """
     first = next(chunks, None)
@@ -95,7 +95,7 @@ def receive(
         if hashing is not None:
             hashing.result()
     if digest.digest() != trailer:
-        raise errors.SNAPSHOT_INVALID.error(
+        raise errors.SnapshotInvalid(
             "the SHA-256 from etcd does not match the received data",
             where=where,
             why=f"computed {digest.hexdigest()}, received {trailer.hex()}",
@@ -113,4 +113,4 @@ def _hash(update: Callable[[bytes], None], batch: list[bytes]) -> None:
 
 
 def _broken(why: str, where: str) -> BackstayError:
-    return errors.STREAM_BROKEN.error("the snapshot stream is incomplete or invalid", where=where, why=why)
+    return errors.StreamBroken("the snapshot stream is incomplete or invalid", where=where, why=why)

@@ -50,17 +50,17 @@ def check_target(
 ) -> Target:
     """Check `path` before writing. With `replaces`, an old snapshot may exist; it takes space until the new snapshot is complete.
 
-    `if_taken` is the next step in the error if the path exists. Raises `TARGET_EXISTS`, `TARGET_UNWRITABLE` or `TARGET_FULL`.
+    `if_taken` is the next step in the error if the path exists. Raises `TargetExists`, `TargetUnwritable` or `TargetFull`.
     """
     directory = path.parent
     if replaces:
         refuse_other_files(path)
     elif os.path.lexists(path):
-        raise errors.TARGET_EXISTS.error(f"`{path}` exists", where=str(path), next_step=if_taken)
+        raise errors.TargetExists(f"`{path}` exists", where=str(path), next_step=if_taken)
     if not file_status.is_dir(directory):
         raise missing_directory(path)
     if not os.access(directory, os.W_OK | os.X_OK):
-        raise errors.TARGET_UNWRITABLE.error(
+        raise errors.TargetUnwritable(
             f"cannot write `{path}`", where=str(directory), why="no permission, or a read-only file system"
         )
     room = require_room(directory, needed_bytes, "the snapshot", largest_file_bytes=needed_bytes, count_free=free_bytes)
@@ -76,11 +76,11 @@ def check_target(
 
 
 def refuse_other_files(path: Path) -> None:
-    """Raise `TARGET_EXISTS` if `path` exists and is not a plain snapshot. An empty file counts as a failed snapshot."""
+    """Raise `TargetExists` if `path` exists and is not a plain snapshot. An empty file counts as a failed snapshot."""
     if not os.path.lexists(path):
         return
     if lacks_its_log(path.resolve()):
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"backstay does not replace `{path}`, because it is the database in a data directory of etcd",
             where=str(path),
             next_step="specify another file",
@@ -91,7 +91,7 @@ def refuse_other_files(path: Path) -> None:
     except OSError:
         head = b"?"
     if file_status.is_symlink(path) or not file_status.is_file(path) or (head and not is_database(head)):
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"backstay does not replace `{path}`, because it is a link, or not a plain snapshot",
             where=str(path),
             next_step="specify another file",
@@ -99,14 +99,14 @@ def refuse_other_files(path: Path) -> None:
 
 
 def refuse_newer(path: Path, revision: Revision) -> None:
-    """Raise `TARGET_EXISTS` if the snapshot at `path` is newer than `revision`: this file may be the last copy of a cluster."""
+    """Raise `TargetExists` if the snapshot at `path` is newer than `revision`: this file may be the last copy of a cluster."""
     try:
         with open_file(path) as store:
             there = store.revision
     except BackstayError:
         return  # it is absent or damaged, so replacing it loses nothing
     if there > revision:
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"backstay does not replace the snapshot `{path}`, because it has newer data than this etcd",
             where=str(path),
             why=f"the newest revision is {there} in the file, but {revision} in etcd: "

@@ -78,8 +78,8 @@ def prove(
 
     Without `asks_source`, only the `others` compute their hashes.
 
-    Raises `SNAPSHOT_INVALID` if the file is damaged or its hash differs from the hash of the copied member, and
-    `MEMBERS_DISAGREE` if another member has different keys and it `refuses_differences`.
+    Raises `SnapshotInvalid` if the file is damaged or its hash differs from the hash of the copied member, and
+    `MembersDisagree` if another member has different keys and it `refuses_differences`.
     """
     try:
         with open_file(path) as store:
@@ -142,7 +142,7 @@ def _hashes_of(store: OpenedStore, inspection: Inspection) -> hash_check.FileHas
 
 def _refuse_own_difference(source: HashSource, own: Comparison | None) -> None:
     if own is not None and own.verdict is Verdict.DIFFERENT:
-        raise errors.SNAPSHOT_INVALID.error(
+        raise errors.SnapshotInvalid(
             "the keys in the new snapshot differ from those of the member that sent it",
             where=str(source),
             why=own.why,
@@ -169,7 +169,7 @@ def _doubts(
 
 
 def _refused(why: str, source: HashSource) -> errors.BackstayError:
-    return errors.SNAPSHOT_INVALID.error(
+    return errors.SnapshotInvalid(
         "the member's database is damaged, so its snapshot is not kept",
         where=str(source),
         why=why,

@@ -107,7 +107,7 @@ class ChildBuilder:
         self._is_stopped = False
 
     def __call__(self, member: Path, index: int, target: Path, disk: StoreDisk) -> None:
-        """Build a database. Raises `CHECKPOINT_FAILED` with the last line of the child's errors."""
+        """Build a database. Raises `CheckpointFailed` with the last line of the child's errors."""
         sealing = self.sealing
         words = (str(member), str(index), str(target), *((sealing.reader,) if sealing is not None else ()))
         command = python_command("backstay.store.durable.checkpoint_child", *words)
@@ -143,18 +143,18 @@ class ChildBuilder:
 
 
 def _failed(target: Path, why: str) -> errors.BackstayError:
-    return errors.CHECKPOINT_FAILED.error("the server could not write a new database file", where=str(target), why=why)
+    return errors.CheckpointFailed("the server could not write a new database file", where=str(target), why=why)
 
 
 def build_in_child(member: Path, index: int, target: Path, disk: StoreDisk) -> None:
-    """Build a database in a new process. Raises `CHECKPOINT_FAILED` with the last line of the child's errors."""
+    """Build a database in a new process. Raises `CheckpointFailed` with the last line of the child's errors."""
     ChildBuilder()(member, index, target, disk)
 
 
 def run_checkpoint(store: DurableStore, plan: CheckpointPlan, *, build: Builder = build_in_child) -> BuiltBase:
     """Carry out `plan`, on any thread. The store reads from its old base until `adopt` is called.
 
-    Raises `CHECKPOINT_FAILED`, `JOURNAL_STOPPED`, and errors of writing. The directory can be opened after each of these errors.
+    Raises `CheckpointFailed`, `JournalStopped`, and errors of writing. The directory can be opened after each of these errors.
     """
     snap = store.member_directory / SNAP
     with store.checkpointing, translated(snap):

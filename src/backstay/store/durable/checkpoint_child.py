@@ -54,7 +54,7 @@ _NICENESS = 5
 def build_database(member: Path, index: int, target: Path, disk: StoreDisk, *, sealing: Sealing | None = None) -> None:
     """Write `target`: the store of the directory `member` as it was after entry `index`. With `sealing`, values are sealed again.
 
-    Raises `DIRECTORY_INCONSISTENT` if neither base nor log has that entry, `LOG_INVALID`, `FormatError`, and errors of writing.
+    Raises `DirectoryInconsistent` if neither base nor log has that entry, `LogInvalid`, `FormatError`, and errors of writing.
     """
     database = open_base(member / SNAP / DATABASE)
     try:
@@ -64,7 +64,7 @@ def build_database(member: Path, index: int, target: Path, disk: StoreDisk, *, s
         entries = [entry for entry in log.entries if entry.index <= index]
         log.entries.clear()
         if known + len(entries) != index:
-            raise errors.DIRECTORY_INCONSISTENT.error(
+            raise errors.DirectoryInconsistent(
                 f"entry {index} is not in the write-ahead log",
                 where=str(member),
                 why=f"the log ends at entry {log.last_index}",

@@ -18,7 +18,7 @@ class DirectoryLocks:
         self._held: dict[Path, int] = {}
 
     def take(self, path: Path) -> None:
-        """Lock a file or directory. Raises `DIRECTORY_IN_USE` if another process has the lock."""
+        """Lock a file or directory. Raises `DirectoryInUse` if another process has the lock."""
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
             lock_exclusively(descriptor, path)
@@ -44,12 +44,12 @@ class DirectoryLocks:
 
 
 def lock_exclusively(descriptor: int, path: Path) -> None:
-    """Lock an open file. Raises `DIRECTORY_IN_USE` if another process has the lock."""
+    """Lock an open file. Raises `DirectoryInUse` if another process has the lock."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as problem:
         if problem.errno in (errno.EWOULDBLOCK, errno.EAGAIN, errno.EACCES):
-            raise errors.DIRECTORY_IN_USE.error(
+            raise errors.DirectoryInUse(
                 f"`{path}` is in use",
                 where=str(path),
                 why="a running etcd or backstay holds its lock",

@@ -89,7 +89,7 @@ class Journal:
     def submit(self, entries: Sequence[bytes], done: Done | None = None) -> int:
         """Append encoded requests and `MembershipEntry`s, in order; returns the index of the last.
 
-        `done` is called when they are durable. Raises `JOURNAL_STOPPED` after a failure.
+        `done` is called when they are durable. Raises `JournalStopped` after a failure.
         """
         self._refuse_when_closed()
         return self._writer.submit(entries, done)
@@ -139,7 +139,7 @@ def _explain(segments: Segments, problem: Exception) -> BackstayError:
 
 
 def _stopped(where: str, why: str) -> BackstayError:
-    return errors.JOURNAL_STOPPED.error("the store can no longer write to its write-ahead log", where=where, why=why)
+    return errors.JournalStopped("the store can no longer write to its write-ahead log", where=where, why=why)
 
 
 # --- the native writer ---

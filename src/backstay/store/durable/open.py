@@ -101,7 +101,7 @@ class DurableStore:
         return self.directory / MEMBER
 
     def submit(self, entries: Sequence[bytes], done: Done | None) -> None:
-        """Journal requests that `state` has applied. `done` is called when they are durable. Raises `JOURNAL_STOPPED`."""
+        """Journal requests that `state` has applied. `done` is called when they are durable. Raises `JournalStopped`."""
         self.state.consistent_index = self.journal.submit(entries, done)
         if entries:
             self.state.term = self.journal.term
@@ -116,8 +116,8 @@ class DurableStore:
 def open_store(directory: Path, *, disk: StoreDisk | None = None, options: StoreOptions | None = None) -> DurableStore:
     """Open the store in `directory`, or create a new store if the directory has none.
 
-    Raises `DIRECTORY_IN_USE`, `DIRECTORY_SEVERAL_MEMBERS`, `DIRECTORY_INCONSISTENT`, `STORE_KEY_MISSING`, errors of writing, and
-    for damage `LOG_INVALID` or `FormatError` with the file and the offset.
+    Raises `DirectoryInUse`, `DirectorySeveralMembers`, `DirectoryInconsistent`, `StoreKeyMissing`, errors of writing, and
+    for damage `LogInvalid` or `FormatError` with the file and the offset.
     """
     _refuse_file(directory)
     disk, options = disk or LocalStoreDisk(), options or StoreOptions()
@@ -179,7 +179,7 @@ def check_store(directory: Path, options: StoreOptions | None = None) -> None:
 
 def _refuse_file(directory: Path) -> None:
     if os.path.isfile(directory):
-        raise errors.TARGET_UNWRITABLE.error(
+        raise errors.TargetUnwritable(
             f"`{directory}` is a file, but a store needs a data directory",
             next_step=advice(
                 "if it is a snapshot, run `backstay restore {} --to restored/`, and then `backstay serve --data-dir restored`",
@@ -191,7 +191,7 @@ def _refuse_file(directory: Path) -> None:
 def mend_directory(directory: Path, disk: StoreDisk) -> None:
     """Close the version gaps in the database of a stopped store, for a real etcd. Needs no encryption keys.
 
-    Raises `DIRECTORY_IN_USE`, `FormatError`, and errors of writing.
+    Raises `DirectoryInUse`, `FormatError`, and errors of writing.
     """
     path = directory / MEMBER / SNAP / DATABASE
     with contextlib.ExitStack() as opened, translated(directory), _errors_name(path):
@@ -270,7 +270,7 @@ def _errors_name(path: Path) -> Iterator[None]:
 def _refuse_lost_log(directory: Path) -> None:
     wal_dir = directory / MEMBER / WAL
     if not file_status.is_dir(wal_dir) or not any(parse_segment_name(path.name) for path in wal_dir.iterdir()):
-        raise errors.LOG_INVALID.error(
+        raise errors.LogInvalid(
             f"the write-ahead log of `{directory}` is missing",
             where=str(wal_dir),
             why="the directory contains no .wal files"
@@ -294,7 +294,7 @@ def _rebuild_missing_database(member: Path, disk: StoreDisk) -> None:
 def _refuse_lost_database(member: Path) -> None:
     path = member / SNAP / DATABASE
     if not file_status.exists(member / WAL / FIRST_SEGMENT) or read_segments(member / WAL, 0).usable_snapshots[1:]:
-        raise errors.DIRECTORY_INCONSISTENT.error(
+        raise errors.DirectoryInconsistent(
             f"the database of `{member.parent}` is missing",
             where=str(path),
             why="the write-ahead log lacks the oldest changes, so backstay cannot rebuild the database from it",
@@ -309,7 +309,7 @@ def _refuse_damage(directory: Path, database: Database, log: Log) -> None:
             where = f"{directory / MEMBER / WAL / finding.subject}"
             if finding.offset is not None:
                 where += f", offset {finding.offset}"
-            raise errors.LOG_INVALID.error(
+            raise errors.LogInvalid(
                 f"the write-ahead log of `{directory}` is damaged",
                 where=where,
                 why=finding.evidence,
@@ -327,7 +327,7 @@ def _refuse_damage(directory: Path, database: Database, log: Log) -> None:
 
 def _mismatch(directory: Path, why: str, next_step: str) -> errors.BackstayError:
     what = f"the database and the log of `{directory}` do not match"
-    return errors.DIRECTORY_INCONSISTENT.error(what, where=str(directory), why=why, next_step=next_step)
+    return errors.DirectoryInconsistent(what, where=str(directory), why=why, next_step=next_step)
 
 
 def _without_log(directory: Path) -> str:
@@ -342,14 +342,14 @@ def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart
     members = state.cluster.members
     if not state.cluster.is_single:
         names = ", ".join(member.name or hex_id(member.id) for member in members.values())
-        raise errors.DIRECTORY_SEVERAL_MEMBERS.error(
+        raise errors.DirectorySeveralMembers(
             f"`{directory}` belongs to a cluster of {len(members)} members",
             where=str(directory),
             why=f"the members are {names}; `backstay serve` runs alone, and cannot ask the other members which of the last "
             "writes were committed",
         )
     if members and log.metadata.node_id not in members:
-        raise errors.DIRECTORY_INCONSISTENT.error(
+        raise errors.DirectoryInconsistent(
             f"the write-ahead log and the database in `{directory}` belong to different members",
             where=str(directory),
             why=f"the log belongs to member {hex_id(log.metadata.node_id)}, but the database does not list this member",
@@ -381,7 +381,7 @@ def _cut_torn_tail(wal_dir: Path, log: Log, disk: StoreDisk) -> None:
 
 
 def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, given_up: tuple[str, ...]) -> None:
-    """Raise `STORE_KEY_MISSING` if `sealing` lacks a key that the store needs. The keys in `given_up` may be missing."""
+    """Raise `StoreKeyMissing` if `sealing` lacks a key that the store needs. The keys in `given_up` may be missing."""
     note = state.sealing_note
     if note is None:
         return
@@ -397,7 +397,7 @@ def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, give
         step = (
             f"put the key back into the file; or, if the key is lost for good, add{words} to start without these values"
         )
-    raise errors.STORE_KEY_MISSING.error(
+    raise errors.StoreKeyMissing(
         f"values in `{directory}` are encrypted with the {plural(len(names), 'key')} {' and '.join(names)}",
         where=str(directory),
         why="no --encryption-config is given"

@@ -69,7 +69,7 @@ def plan_whole_file(store: DurableStore, base: BaseFile) -> Callable[[], WholeFi
     """Plan a file with the present content of the store; `base` is the file of `store.database`.
 
     Call it on the store's thread, between two batches. The returned function makes the file, on any thread; it raises
-    `JOURNAL_STOPPED` and `FormatError`.
+    `JournalStopped` and `FormatError`.
     """
     state, database = store.state, store.database
     addition = plan_addition(state, database)

@@ -64,7 +64,7 @@ def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], 
     """The entries after `from_index` of the log in `directory`, and the problems that were found in it.
 
     `newest` opens the last segment, which another process may truncate at any time: use `map_written` for a log that our own server
-    writes, and `copied` for the log of any other server. Raises `SOURCE_CHANGED` if an older segment is cut short while it is read.
+    writes, and `copied` for the log of any other server. Raises `SourceChanged` if an older segment is cut short while it is read.
     """
     names = sorted(path.name for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
     segments: list[Segment] = []
@@ -77,7 +77,7 @@ def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], 
                 guards.append(native.extension.MappedPages(segment.data))
         log = wal.read_log(segments, from_index=from_index)
         if any(pages.lacks_pages for pages in guards):
-            raise errors.SOURCE_CHANGED.error(
+            raise errors.SourceChanged(
                 f"another process changed `{directory}` while backstay read the files", where=str(directory)
             )
         return log
@@ -142,7 +142,7 @@ def bodies(entries: Iterable[LogEntry]) -> Iterator[Message]:
 
 
 def replay(state: StoreState, entries: Iterable[LogEntry], where: Path) -> None:
-    """Apply `entries`. Raises `LOG_INVALID` with the index of an entry that cannot be applied."""
+    """Apply `entries`. Raises `LogInvalid` with the index of an entry that cannot be applied."""
     for entry in entries:
         if entry.kind is EntryType.NORMAL and _put_plainly(state, entry):
             continue
@@ -170,7 +170,7 @@ def _put_plainly(state: StoreState, entry: LogEntry) -> bool:
 
 
 def _unusable(entry: LogEntry, where: Path, why: str, next_step: str = "") -> errors.BackstayError:
-    return errors.LOG_INVALID.error(
+    return errors.LogInvalid(
         f"the store cannot apply entry {entry.index} of its write-ahead log",
         where=str(where),
         why=why,

@@ -35,7 +35,7 @@ def new_key_file(secret: bytes, older: str = "") -> str:
 
 
 def read_keys(text: str, where: str) -> list[bytes | None]:
-    """The keys in `text`, in order; None for `plain`. Raises `ENCRYPTION_CONFIG_INVALID`, without quoting any key."""
+    """The keys in `text`, in order; None for `plain`. Raises `EncryptionConfigInvalid`, without quoting any key."""
     keys = list[bytes | None]()
     for number, line in enumerate(text.splitlines(), 1):
         content = line.partition("#")[0].strip()
@@ -59,7 +59,7 @@ def read_keys(text: str, where: str) -> list[bytes | None]:
 
 
 def read_key_file(text: str, where: str) -> Sealing:
-    """The keys of a store. Raises `ENCRYPTION_CONFIG_INVALID`."""
+    """The keys of a store. Raises `EncryptionConfigInvalid`."""
     keys = read_keys(text, where)
     ciphers = [new_cipher(label_for(key), key) for key in keys if key is not None]
     writer = ciphers[0] if keys[0] is not None else None
@@ -76,7 +76,7 @@ def read_key_file(text: str, where: str) -> Sealing:
 
 
 def _refuse(why: str, where: str) -> NoReturn:
-    raise errors.ENCRYPTION_CONFIG_INVALID.error(
+    raise errors.EncryptionConfigInvalid(
         "the key file cannot be used",
         where=where,
         why=why,

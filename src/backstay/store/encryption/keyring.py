@@ -29,7 +29,7 @@ class Sealing:
     `rule` describes how `choose` selects. If `rule` changes, all stored values are sealed again. With `seals_all`, the first writer
     seals every value. With `wraps`, a value that a client has already sealed with its own key is sealed once more; otherwise, it is
     stored unchanged. `is_outdated` returns true for values that an older key of a KMS plugin has sealed. `ask_plugins` raises
-    `KMS_PLUGIN_FAILED` if a plugin does not answer; it is None if the keys need no plugin.
+    `KmsPluginFailed` if a plugin does not answer; it is None if the keys need no plugin.
 
     The function `reader` (MODULE:NAME) has made this object from the text `source`. A process that rewrites the
     database uses both to make an equal object.

@@ -175,7 +175,7 @@ def test_a_web_hook_gets_text_that_chats_show(hook: str) -> None:
     assert Hook.agent.startswith("backstay/")
     with pytest.raises(BackstayError, match="500") as raised:
         send(read_receiver(f"{hook}/broken"), MESSAGE, {})
-    assert raised.value.kind is errors.ALERT_UNSENT
+    assert isinstance(raised.value, errors.AlertUnsent)
     assert "/broken" not in str(raised.value)
 
 

@@ -90,7 +90,7 @@ def test_the_file_is_replaced_whole_and_readable_by_the_collector(tmp_path: Path
     assert [path.name for path in tmp_path.iterdir()] == ["backstay.prom"]
     with pytest.raises(errors.BackstayError) as caught:
         write_textfile(LocalDisk(), tmp_path / "absent" / "x.prom", "text")
-    assert caught.value.kind is errors.METRICS_UNSENT
+    assert isinstance(caught.value, errors.MetricsUnsent)
 
 
 def test_a_push_replaces_its_group_or_only_adds(gateway: Gateway) -> None:
@@ -107,7 +107,7 @@ def test_a_push_replaces_its_group_or_only_adds(gateway: Gateway) -> None:
 def test_a_push_that_fails_says_where_and_never_the_password(address: str) -> None:
     with pytest.raises(errors.BackstayError) as caught:
         push(address.replace("http://1", "http://user:hunter2@1"), [("cluster", "c")], "text\n")
-    assert caught.value.kind is errors.METRICS_UNSENT
+    assert isinstance(caught.value, errors.MetricsUnsent)
     assert "hunter2" not in f"{caught.value}{caught.value.__cause__}"
 
 

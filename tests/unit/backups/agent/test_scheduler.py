@@ -76,7 +76,7 @@ class FakeCopy:
 
 def fails(kind: errors.ErrorKind) -> Callable[[], None]:
     def fail() -> None:
-        raise kind.error("it fails")
+        raise errors.error_class(kind.code)("it fails")
 
     return fail
 
@@ -95,10 +95,10 @@ def once(*copies: FakeCopy, memory: RunMemory | None = None, clock: SteppingCloc
     ("problems", "status"),
     [
         ({}, ExitStatus.OK),
-        ({"far": errors.STORAGE_UNREACHABLE}, ExitStatus.WARNINGS),
-        ({"near": errors.STORAGE_FULL, "far": errors.STORAGE_UNREACHABLE}, ExitStatus.STORAGE),
-        ({"far": errors.REPOSITORY_ROLLED_BACK}, ExitStatus.TAMPERED),
-        ({"near": errors.SIGNING_KEY_INVALID, "far": errors.SIGNING_KEY_INVALID}, ExitStatus.KEY_OR_PERMISSION),
+        ({"far": errors.StorageUnreachable.kind}, ExitStatus.WARNINGS),
+        ({"near": errors.StorageFull.kind, "far": errors.StorageUnreachable.kind}, ExitStatus.STORAGE),
+        ({"far": errors.RepositoryRolledBack.kind}, ExitStatus.TAMPERED),
+        ({"near": errors.SigningKeyInvalid.kind, "far": errors.SigningKeyInvalid.kind}, ExitStatus.KEY_OR_PERMISSION),
     ],
 )
 def test_the_exit_status_is_the_worst_and_one_dead_copy_is_a_warning(
@@ -145,7 +145,7 @@ def test_a_defect_in_one_copy_costs_only_that_one() -> None:
     report = once(near, far)
     assert (report.exit_status, len(far.stored)) == (ExitStatus.WARNINGS, 1)
     assert report.outcomes[0].failure is not None
-    assert report.outcomes[0].failure.kind is errors.UNEXPECTED
+    assert isinstance(report.outcomes[0].failure, errors.Unexpected)
 
 
 class _Kept:
@@ -168,7 +168,7 @@ def test_a_defect_in_one_copy_does_not_keep_the_others_from_their_maintenance() 
     promise = PROMISE
     report = maintain(promise, [_Kept("defective"), _Kept("well")], RunMemory(), clock=SteppingClock())
     failed, well = report.outcomes
-    assert failed.failure is not None and failed.failure.kind is errors.UNEXPECTED
+    assert failed.failure is not None and isinstance(failed.failure, errors.Unexpected)
     assert well.result is not None
 
 
@@ -193,7 +193,7 @@ def test_an_unreachable_copy_does_not_cause_a_snapshot() -> None:
         reads.append(1)
         yield
 
-    copies = [FakeCopy(name, opening=fails(errors.STORAGE_UNREACHABLE)) for name in ("near", "far")]
+    copies = [FakeCopy(name, opening=fails(errors.StorageUnreachable.kind)) for name in ("near", "far")]
     report = Agent(PROMISE, copies, counted, clock=SteppingClock(), workers=SequentialWorkers()).run(RunMemory())
     assert (report.exit_status, reads) == (ExitStatus.STORAGE, [])
 
@@ -223,7 +223,7 @@ def test_several_hosts_that_run_for_one_cluster_share_the_work() -> None:
 
 def test_verification_that_fails_does_not_undo_the_point() -> None:
     def fail() -> CheckResult:
-        raise errors.STORAGE_UNREACHABLE.error("it fails")
+        raise errors.StorageUnreachable("it fails")
 
     report = once(FakeCopy("near", caring=fail))
     assert report.exit_status is ExitStatus.WARNINGS
@@ -235,13 +235,13 @@ def test_a_point_counts_although_the_care_for_older_ones_takes_longer_than_anybo
     class Impatient(SequentialWorkers):
         def work(self, jobs: Mapping[str, Callable[[], Any]], seconds: float) -> Mapping[str, Any]:
             done = super().work(jobs, seconds)
-            late = errors.COPY_LATE.error("nobody waited for its end")
+            late = errors.CopyLate("nobody waited for its end")
             return {name: late if isinstance(each, CopyOutcome) else each for name, each in done.items()}
 
     report = Agent(PROMISE, [FakeCopy("near")], source, clock=SteppingClock(), workers=Impatient()).run(RunMemory())
     (outcome,) = report.outcomes
     assert outcome.stored is not None and outcome.failure is None
-    assert outcome.check_failure is not None and outcome.check_failure.kind is errors.COPY_LATE
+    assert outcome.check_failure is not None and isinstance(outcome.check_failure, errors.CopyLate)
     assert report.exit_status is ExitStatus.WARNINGS
     assert not report.memory.of("near").failures
 
@@ -257,7 +257,7 @@ def test_a_copy_that_hangs_is_left_behind() -> None:
     over.set()
     assert outcome["fast"] is True
     assert isinstance(outcome["slow"], errors.BackstayError)
-    assert outcome["slow"].kind is errors.COPY_LATE
+    assert outcome["slow"].kind is errors.CopyLate.kind
 
 
 def test_a_slow_copy_does_not_make_the_others_look_slow() -> None:
@@ -343,7 +343,7 @@ def test_only_one_command_stays_to_make_the_backups(tmp_path: Path) -> None:
     ):
         with pytest.raises(errors.BackstayError) as caught, journal.lock_service(near):
             pass
-        assert caught.value.kind is errors.RUN_AT_WORK
+        assert isinstance(caught.value, errors.RunAtWork)
         assert "`backstay run --once`" in caught.value.next_step
     with journal.lock_service(near):
         pass
@@ -373,7 +373,7 @@ def test_two_runs_at_once_are_refused(tmp_path: Path) -> None:
     journal = RunJournal(tmp_path, "prod", LocalDisk())
     with journal.lock(), pytest.raises(errors.BackstayError) as caught, journal.lock():
         pass
-    assert caught.value.kind is errors.RUN_AT_WORK
+    assert isinstance(caught.value, errors.RunAtWork)
 
 
 def test_long_maintenance_delays_no_backup_and_both_runs_keep_each_others_state(tmp_path: Path) -> None:
@@ -433,17 +433,17 @@ def minutes_of_snapshots(copies: list[FakeCopy], minutes: range) -> list[int]:
 
 
 def test_a_full_storage_soon_costs_no_snapshot_beside_the_nightly_one() -> None:
-    copies = [FakeCopy("near"), FakeCopy("far", storing=fails(errors.STORAGE_FULL))]
+    copies = [FakeCopy("near"), FakeCopy("far", storing=fails(errors.StorageFull.kind))]
     hours = [minute // 60 for minute in minutes_of_snapshots(copies, range(0, 80 * 60, 60))]
     assert hours == [0, 1, 6, 24, 48, 72]
 
 
 def test_the_only_storage_is_tried_after_pauses_that_double_until_the_next_night() -> None:
-    copies = [FakeCopy("far", storing=fails(errors.STORAGE_FULL))]
+    copies = [FakeCopy("far", storing=fails(errors.StorageFull.kind))]
     assert minutes_of_snapshots(copies, range(0, 3000, 30)) == [0, 30, 60, 120, 240, 480, 960, 1440, 2880]
 
 
 def test_an_etcd_that_did_not_answer_gets_no_longer_pause() -> None:
-    down = mock.Mock(side_effect=errors.ENDPOINT_UNREACHABLE.error("it is down"))
+    down = mock.Mock(side_effect=errors.EndpointUnreachable("it is down"))
     agent = Agent(PROMISE, [FakeCopy("near")], down, clock=SteppingClock(), workers=SequentialWorkers())
     assert agent.run(RunMemory()).memory.of("near").wasted_since is None

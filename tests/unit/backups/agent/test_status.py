@@ -47,8 +47,8 @@ def test_every_promise_kept_says_nothing() -> None:
     assert found.lost_now == 3 * MINUTE
 
 
-DOWN = errors.STORAGE_UNREACHABLE.error("it is down")
-FORGED = errors.SIGNATURE_WRONG.error("it is forged")
+DOWN = errors.StorageUnreachable("it is down")
+FORGED = errors.SignatureWrong("it is forged")
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ def test_a_full_disk_while_the_archive_moves_to_a_new_backup_costs_no_change(
 
     def add_once(name: str, *more: Any) -> None:
         if added:
-            raise errors.TARGET_FULL.error("no space left")
+            raise errors.TargetFull("no space left")
         added.append(name)
         add(name, *more)
 

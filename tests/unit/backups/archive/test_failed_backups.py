@@ -10,7 +10,7 @@ from backstay.backups.archive.follower import Follower, Intervals
 
 @pytest.mark.parametrize(
     ("problem", "minutes"),
-    [(errors.STORAGE_FULL.error("full"), [0, 1, 3, 7]), (errors.NO_HEALTHY_ENDPOINT.error("down"), list(range(9)))],
+    [(errors.StorageFull("full"), [0, 1, 3, 7]), (errors.NoHealthyEndpoint("down"), list(range(9)))],
 )
 def test_the_pause_grows_with_each_wasted_snapshot(problem: errors.BackstayError, minutes: list[int]) -> None:
     slept: list[float] = []

@@ -100,7 +100,7 @@ def test_an_undisturbed_history_is_taken_with_its_order_inside_a_revision(size: 
 def test_a_disturbed_history_is_refused(events: Sequence[Event]) -> None:
     with pytest.raises(BackstayError) as raised:
         seen(events)
-    assert raised.value.kind is errors.EVENTS_WRONG
+    assert isinstance(raised.value, errors.EventsWrong)
 
 
 @pytest.mark.parametrize("events", [[put(5, value=b"2"), *HISTORY[1:]], HISTORY[1:]], ids=["other", "silent"])

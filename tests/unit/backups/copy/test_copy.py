@@ -75,10 +75,10 @@ class FailingStore(MemoryStore):
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         self.left -= 1
         if self.left == 0 and not self.after:
-            raise errors.STORAGE_UNREACHABLE.error("gone")
+            raise errors.StorageUnreachable("gone")
         size = super().put(name, content, create_only=create_only)
         if self.left == 0:
-            raise errors.STORAGE_UNREACHABLE.error("gone")
+            raise errors.StorageUnreachable("gone")
         return size
 
 
@@ -92,7 +92,7 @@ def test_a_copy_that_is_interrupted_anywhere_lists_whole_points_and_goes_on(
         target = FailingStore(step, after=after)
         with pytest.raises(BackstayError) as raised:
             copied(repo, target)
-        assert raised.value.kind is errors.STORAGE_UNREACHABLE
+        assert isinstance(raised.value, errors.StorageUnreachable)
         if "backstay.json" in contents(target):
             opened = open_repository(target, (repo.operator,))
             for point in read_catalogue(opened).require_sound().points:
@@ -119,14 +119,14 @@ def test_an_object_that_does_not_match_its_hash_is_not_copied(repo: SampleReposi
         source.flipped = blob.name
         with pytest.raises(BackstayError) as raised:
             copy_repository(repository, target, progress=SilentProgress())
-        assert raised.value.kind is errors.OBJECT_DAMAGED
+        assert isinstance(raised.value, errors.ObjectDamaged)
         assert blob.name not in contents(target)
 
 
 def test_a_destination_that_is_not_a_copy_is_refused_and_unchanged(repo: SampleRepository) -> None:
     other, strangers = SampleRepository(seed=2), MemoryStore()
     strangers.put("notes.txt", b"mine")
-    for target, kind in ((other.store, errors.COPY_DIVERGED), (strangers, errors.REPOSITORY_EXISTS)):
+    for target, kind in ((other.store, errors.CopyDiverged.kind), (strangers, errors.RepositoryExists.kind)):
         before = contents(target)  # type: ignore[arg-type]
         with pytest.raises(BackstayError) as raised:
             copied(repo, target)  # type: ignore[arg-type]
@@ -144,7 +144,7 @@ def test_a_copy_that_somebody_wrote_to_has_diverged(repo: SampleRepository) -> N
         repo.commit(cluster, store=store)
     with pytest.raises(BackstayError) as raised:
         copied(repo, target)
-    assert raised.value.kind is errors.COPY_DIVERGED
+    assert isinstance(raised.value, errors.CopyDiverged)
     assert raised.value.kind.exit_status == 6
     ahead = MemoryStore()
     for name, data in contents(target).items():
@@ -156,7 +156,7 @@ def test_a_copy_that_somebody_wrote_to_has_diverged(repo: SampleRepository) -> N
             smaller.store.put(name, data)
     with pytest.raises(BackstayError) as raised:
         copied(smaller, ahead)
-    assert raised.value.kind is errors.COPY_DIVERGED
+    assert isinstance(raised.value, errors.CopyDiverged)
 
 
 def test_the_plan_counts_what_is_missing_and_changes_nothing(repo: SampleRepository) -> None:
@@ -242,6 +242,6 @@ def test_a_copy_that_a_sweep_overtakes_says_so_and_goes_on_when_it_is_repeated(t
     repository, target = kept.repository(readable=False), Overtaken(kept.clock)
     with pytest.raises(BackstayError) as raised, explaining_sweeps(repository):
         copied(kept, target)
-    assert raised.value.kind is errors.SWEPT_MEANWHILE
+    assert isinstance(raised.value, errors.SweptMeanwhile)
     copied(kept, target)
     assert kept.assert_all_restore(target) == 1

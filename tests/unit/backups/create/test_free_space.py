@@ -15,7 +15,7 @@ MIB = 1 << 20
 def refused(source: bytes, scratch: Path, location: str) -> BackstayError:
     with pytest.raises(BackstayError) as caught:
         require_room_for_base(source, 1000 * MIB, scratch, location)
-    assert caught.value.kind is errors.TARGET_FULL
+    assert isinstance(caught.value, errors.TargetFull)
     return caught.value
 
 

@@ -74,7 +74,7 @@ def test_a_writer_without_an_identity_cannot_read_yesterdays_backups(tmp_path: P
     assert facts_of(thief, today).revision == cluster.revision - 1
     with pytest.raises(BackstayError) as raised:
         facts_of(thief, yesterday)
-    assert raised.value.kind is errors.KEY_UNAVAILABLE
+    assert isinstance(raised.value, errors.KeyUnavailable)
     for path in state.directory.iterdir():
         data = path.read_bytes()
         assert CANARY not in data
@@ -105,7 +105,7 @@ def test_a_damaged_memory_is_an_error_with_its_place(tmp_path: Path, change) -> 
     path.write_bytes(change(data))
     with pytest.raises(BackstayError) as raised:
         state.memory("prod")
-    assert raised.value.kind is errors.STATE_UNUSABLE
+    assert isinstance(raised.value, errors.StateUnusable)
     assert str(path) in str(raised.value)
 
 
@@ -114,12 +114,12 @@ def test_the_signing_key_stays_and_is_never_replaced(tmp_path: Path) -> None:
     state = state_in(tmp_path, repo)
     with pytest.raises(BackstayError) as raised:
         state.signing_key()
-    assert raised.value.kind is errors.SIGNING_KEY_INVALID
+    assert isinstance(raised.value, errors.SigningKeyInvalid)
     state.found(repo.writer, ("a" * 64,))
     assert state.signing_key() == repo.writer
     with pytest.raises(BackstayError) as raised:
         state.found(SigningKey(bytes(32)), ("b" * 64,))
-    assert raised.value.kind is errors.TARGET_EXISTS
+    assert isinstance(raised.value, errors.TargetExists)
     assert state.signing_key() == repo.writer
     assert state.roots() == ("a" * 64,)
 
@@ -137,11 +137,11 @@ def test_a_repository_that_shows_less_than_was_seen_is_rolled_back(tmp_path: Pat
     state.require_seen(repo.repository())
     with pytest.raises(BackstayError) as raised:
         state.require_seen(open_repository(yesterday, ()))
-    assert raised.value.kind is errors.REPOSITORY_ROLLED_BACK
+    assert isinstance(raised.value, errors.RepositoryRolledBack)
     assert raised.value.kind.exit_status == 6
     with pytest.raises(BackstayError) as raised:
         repo.commit(cluster, store=yesterday)
-    assert raised.value.kind is errors.REPOSITORY_ROLLED_BACK
+    assert isinstance(raised.value, errors.RepositoryRolledBack)
 
 
 def test_another_root_is_another_repository(tmp_path: Path) -> None:
@@ -150,7 +150,7 @@ def test_another_root_is_another_repository(tmp_path: Path) -> None:
     state.pin(("c" * 64,))
     with pytest.raises(BackstayError) as raised:
         state.require_seen(repo.repository())
-    assert raised.value.kind is errors.REPOSITORY_ROLLED_BACK
+    assert isinstance(raised.value, errors.RepositoryRolledBack)
 
 
 def test_a_trust_document_that_was_gone_by_and_is_missing_is_a_rollback(tmp_path: Path) -> None:
@@ -168,7 +168,7 @@ def test_a_trust_document_that_was_gone_by_and_is_missing_is_a_rollback(tmp_path
     for look in (state.require_seen, state.see_trust):
         with pytest.raises(BackstayError) as raised:
             look(before)
-        assert raised.value.kind is errors.REPOSITORY_ROLLED_BACK
+        assert isinstance(raised.value, errors.RepositoryRolledBack)
 
 
 def test_another_manifest_under_the_number_that_was_seen_is_a_rollback(tmp_path: Path) -> None:
@@ -179,7 +179,7 @@ def test_another_manifest_under_the_number_that_was_seen_is_a_rollback(tmp_path:
     other = resigned(repo, point.where, repo.writer, lambda fields: fields.update(cluster="other"))
     with pytest.raises(BackstayError) as raised:
         state.require_seen(open_repository(other, ()))
-    assert raised.value.kind is errors.REPOSITORY_ROLLED_BACK
+    assert isinstance(raised.value, errors.RepositoryRolledBack)
 
 
 def test_a_base_that_a_clock_ahead_has_dated_is_followed_by_another_once_the_clock_is_right() -> None:

@@ -28,4 +28,4 @@ def test_a_value_that_no_repository_takes_is_refused_before_the_store_is_read(
     monkeypatch.setattr(create, "inspect", lambda *_, **__: pytest.fail("the whole store was read"))
     with open_file(cluster.file(tmp_path / "b.db")) as store, pytest.raises(BackstayError, match="/huge") as raised:
         create.examine(store, SilentProgress())
-    assert raised.value.kind is errors.RECORD_TOO_LARGE
+    assert isinstance(raised.value, errors.RecordTooLarge)

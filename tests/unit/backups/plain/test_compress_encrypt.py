@@ -60,9 +60,9 @@ def test_recipients_are_checked_before_anything_is_saved() -> None:
     assert isinstance(read_recipients([key], {}), AgeRecipients)
     assert read_recipients([], {}) is None
     for texts, kind in (
-        ([key[:-1]], errors.RECIPIENT_INVALID),
-        ([key, "ops@example.org"], errors.USAGE),
-        (["ops@example.org"], errors.GPG_MISSING),
+        ([key[:-1]], errors.RecipientInvalid.kind),
+        ([key, "ops@example.org"], errors.Usage.kind),
+        (["ops@example.org"], errors.GpgMissing.kind),
     ):
         with pytest.raises(errors.BackstayError) as raised:
             read_recipients(texts, {"PATH": os.devnull})

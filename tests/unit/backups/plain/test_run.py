@@ -28,7 +28,7 @@ WISH = RotateOptions(Retention(timedelta(days=30)), Sealing())
 
 class _FullStore(MemoryStore):
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
-        raise errors.STORAGE_FULL.error("full", where=self.location)
+        raise errors.StorageFull("full", where=self.location)
 
 
 class _LaterClock(SteppingClock):
@@ -87,7 +87,7 @@ def test_a_second_run_in_the_same_second_gets_its_own_name(tmp_path: Path) -> No
 def test_a_place_that_fails_does_not_stop_the_others(tmp_path: Path) -> None:
     full, whole = Destination(_FullStore()), Destination(MemoryStore())
     first, second = _run(tmp_path, full, whole).arrivals
-    assert first.failure is not None and first.failure.kind is errors.STORAGE_FULL
+    assert first.failure is not None and isinstance(first.failure, errors.StorageFull)
     assert second.failure is None and second.cleanup is not None
     assert len(examine(whole).backups) == 1
 
@@ -96,13 +96,13 @@ def test_a_snapshot_that_is_too_small_goes_nowhere(tmp_path: Path) -> None:
     place = Destination(MemoryStore())
     with pytest.raises(errors.BackstayError) as raised:
         _run(tmp_path, place, wish=RotateOptions(WISH.retention, Sealing(), min_size=1 << 40))
-    assert raised.value.kind is errors.SNAPSHOT_INVALID
+    assert isinstance(raised.value, errors.SnapshotInvalid)
     assert not place.store.list() and not os.listdir(tmp_path)
 
 
 class _DeadStore(MemoryStore):
     def list(self, prefix: str = "") -> Sequence[Blob]:
-        raise errors.STORAGE_UNREACHABLE.error("no connection", where=self.location)
+        raise errors.StorageUnreachable("no connection", where=self.location)
 
 
 def test_a_failed_destination_does_not_block_the_working_one(tmp_path: Path) -> None:
@@ -110,7 +110,7 @@ def test_a_failed_destination_does_not_block_the_working_one(tmp_path: Path) -> 
     rotation = _run(tmp_path, dead, living)
     first, second = rotation.arrivals
     assert first.failure is not None
-    assert first.failure.kind is errors.STORAGE_UNREACHABLE
+    assert isinstance(first.failure, errors.StorageUnreachable)
     assert second.failure is None
     assert [held.record for held in examine(living).backups] == [rotation.record]
 
@@ -118,7 +118,7 @@ def test_a_failed_destination_does_not_block_the_working_one(tmp_path: Path) -> 
 def test_without_a_working_destination_nothing_is_saved(tmp_path: Path) -> None:
     with pytest.raises(errors.BackstayError) as refused:
         _run(tmp_path, Destination(_DeadStore()))
-    assert refused.value.kind is errors.STORAGE_UNREACHABLE
+    assert isinstance(refused.value, errors.StorageUnreachable)
     assert list(tmp_path.iterdir()) == []
 
 
@@ -127,7 +127,7 @@ class _WithoutRecords(MemoryStore):
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         if name.endswith(".json"):
-            raise errors.STORAGE_UNREACHABLE.error("no connection", where=self.location)
+            raise errors.StorageUnreachable("no connection", where=self.location)
         return super().put(name, content, create_only=create_only)
 
 
@@ -162,7 +162,7 @@ class _Unreadable(MemoryStore):
 
     def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
         if not name.endswith(".json"):
-            raise errors.STORAGE_UNREACHABLE.error("no connection", where=self.location)
+            raise errors.StorageUnreachable("no connection", where=self.location)
         yield from super().get(name, offset=offset, length=length)
 
 
@@ -180,13 +180,13 @@ class _Killed(MemoryStore):
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         if not self.puts:
-            raise errors.STORAGE_UNREACHABLE.error("no connection", where=self.location)
+            raise errors.StorageUnreachable("no connection", where=self.location)
         self.puts -= 1
         return super().put(name, content, create_only=create_only)
 
     def delete(self, name: str) -> None:
         if not self.puts:
-            raise errors.STORAGE_UNREACHABLE.error("no connection", where=self.location)
+            raise errors.StorageUnreachable("no connection", where=self.location)
         super().delete(name)
 
 
@@ -204,7 +204,7 @@ def test_a_backup_whose_record_does_not_arrive_is_not_left_for_ever(tmp_path: Pa
     """Rotation deletes only backups that have a `.json` file."""
     store = _WithoutRecords()
     (arrival,) = _run(tmp_path, Destination(store)).arrivals
-    assert arrival.failure is not None and arrival.failure.kind is errors.STORAGE_UNREACHABLE
+    assert arrival.failure is not None and isinstance(arrival.failure, errors.StorageUnreachable)
     assert not store.list()
 
 
@@ -215,7 +215,7 @@ class _FullUntilCleaned(MemoryStore):
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         if not self.is_cleaned and self.is_filled:
-            raise errors.STORAGE_FULL.error("full", where=self.location)
+            raise errors.StorageFull("full", where=self.location)
         return super().put(name, content, create_only=create_only)
 
     is_filled = False
@@ -245,7 +245,7 @@ def test_a_full_storage_without_expired_backups_keeps_them_all(tmp_path: Path) -
     store.is_filled = True
     rotation = _run(tmp_path, place, days=40)
     assert rotation.arrivals[0].failure is not None
-    assert rotation.arrivals[0].failure.kind is errors.STORAGE_FULL
+    assert isinstance(rotation.arrivals[0].failure, errors.StorageFull)
     assert [held.record.file for held in examine(place).backups if held.record is not None] == [only]
 
 

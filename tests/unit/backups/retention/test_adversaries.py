@@ -47,10 +47,10 @@ def test_a_signing_key_opens_nothing(tmp_path: Path) -> None:
     for point in read_catalogue(repository).points:
         with pytest.raises(BackstayError) as raised:
             facts_of(repository, point)
-        assert raised.value.kind is errors.KEY_UNAVAILABLE
+        assert isinstance(raised.value, errors.KeyUnavailable)
     with pytest.raises(BackstayError) as raised:
         Forger(repo, repo.writer).repository.key_of(EpochId(20261125, bytes(8)), "it")
-    assert raised.value.kind is errors.KEY_UNAVAILABLE
+    assert isinstance(raised.value, errors.KeyUnavailable)
 
 
 class LossyStore(MemoryStore):
@@ -67,7 +67,7 @@ def test_a_storage_that_drops_writes_is_detected_before_the_commit() -> None:
     repo = SampleRepository(LossyStore())
     with pytest.raises(BackstayError) as raised:
         repo.back_up(small_history())
-    assert raised.value.kind is errors.OBJECT_MISSING
+    assert isinstance(raised.value, errors.ObjectMissing)
     assert repo.catalogue().points == ()
 
 

@@ -109,7 +109,7 @@ def test_no_forged_commit_lets_a_maintainer_delete_what_is_needed(
         try:
             swept(repo, None if who == "host without a policy" else ALL)
         except BackstayError as problem:
-            assert problem.kind is errors.RETENTION_REFUSED
+            assert isinstance(problem, errors.RetentionRefused)
         assert before <= repo.run_names()
         assert manifests <= {blob.name for blob in repo.store.list("manifests/")}
     revoke(repo, key, {lineage: number + 1 for lineage, number in last.items()})
@@ -155,7 +155,7 @@ def test_a_copy_of_a_forged_chain_is_swept_by_the_same_rules(repo: MaintainedRep
     if kind == "sweep":
         with pytest.raises(BackstayError) as raised:
             sweep(repo.opened(target, readable=False), None, clock=repo.clock)
-        assert raised.value.kind is errors.RETENTION_REFUSED
+        assert isinstance(raised.value, errors.RetentionRefused)
     sweep(repo.opened(target, readable=False), None, clock=repo.clock, policies=[ClusterPolicy(ALL)])
     assert before <= {blob.name for blob in target.list()}
     if kind != "sweep":

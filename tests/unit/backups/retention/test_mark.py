@@ -155,7 +155,7 @@ def test_a_plan_that_a_guard_refuses_marks_nothing(tmp_path: Path) -> None:
     assert plan.refused
     with pytest.raises(BackstayError) as raised:
         apply(repo.repository(), plan, repo.writer, now=LATER)
-    assert raised.value.kind is errors.RETENTION_REFUSED
+    assert isinstance(raised.value, errors.RetentionRefused)
     assert len(repo.catalogue().points) == len(EVERY_HOUR)
 
 
@@ -165,7 +165,7 @@ def test_a_plan_from_before_other_maintenance_is_not_applied(tmp_path: Path) -> 
     repo.expire(repo.catalogue().points[:1])
     with pytest.raises(BackstayError) as raised:
         apply(repo.repository(), plan, repo.writer, now=LATER)
-    assert raised.value.kind is errors.RETENTION_CHANGED
+    assert isinstance(raised.value, errors.RetentionChanged)
     assert len(repo.catalogue().expired) == 1
 
 
@@ -208,7 +208,7 @@ def test_a_stolen_agents_key_cannot_let_the_maintainer_delete_what_the_policy_ke
     repo.pass_time(days=3)
     with pytest.raises(BackstayError) as raised:
         sweep(repo.repository(), repo.writer, clock=repo.clock)
-    assert raised.value.kind is errors.RETENTION_REFUSED
+    assert isinstance(raised.value, errors.RetentionRefused)
     swept = sweep(repo.repository(), repo.writer, clock=repo.clock, policies=[ClusterPolicy(DAILY, "prod")])
     assert swept.points
     assert {each.id for each in repo.catalogue().expired} == wanted

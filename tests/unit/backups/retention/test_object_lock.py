@@ -31,7 +31,7 @@ def test_a_locked_object_is_not_deleted_before_its_date(kind: str, tmp_path: Pat
     assert store.locked_until("runs/a") == LATER
     with pytest.raises(BackstayError) as raised:
         store.delete("runs/a")
-    assert raised.value.kind is errors.BLOB_LOCKED
+    assert isinstance(raised.value, errors.BlobLocked)
     assert [blob.name for blob in store.list()] == ["runs/a", "runs/b"]
     store.lock("runs/b", datetime.now(UTC) - timedelta(seconds=1))
     store.delete("runs/b")
@@ -39,7 +39,7 @@ def test_a_locked_object_is_not_deleted_before_its_date(kind: str, tmp_path: Pat
     assert store.locked_until("runs/b") is None
     with pytest.raises(BackstayError) as absent:
         store.lock("runs/nothing", LATER)
-    assert absent.value.kind is errors.BLOB_NOT_FOUND
+    assert isinstance(absent.value, errors.BlobNotFound)
 
 
 def test_a_date_that_cannot_be_read_locks_for_ever(tmp_path: Path) -> None:
@@ -48,7 +48,7 @@ def test_a_date_that_cannot_be_read_locks_for_ever(tmp_path: Path) -> None:
     (tmp_path / ".until-a").write_text("soon\n")
     with pytest.raises(BackstayError) as raised:
         store.delete("a")
-    assert raised.value.kind is errors.BLOB_LOCKED
+    assert isinstance(raised.value, errors.BlobLocked)
 
 
 def test_a_sweep_skips_and_counts_locked_objects_and_deletes_them_later(tmp_path: Path) -> None:

@@ -181,4 +181,4 @@ def test_an_incomplete_listing_gives_no_plan() -> None:
         make_plan(
             days.repository(), read_catalogue(days.repository()), [], [], DAILY, now=LATER, readable=lambda _: None
         )
-    assert raised.value.kind is errors.CHAIN_BROKEN
+    assert isinstance(raised.value, errors.ChainBroken)

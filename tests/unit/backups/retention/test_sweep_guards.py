@@ -41,7 +41,7 @@ def test_a_sweep_that_is_always_overtaken_deletes_nothing(tmp_path: Path) -> Non
     store.before = lambda: repo.back_up(cluster)
     with pytest.raises(BackstayError) as raised:
         repo.sweep()
-    assert (raised.value.kind, store.commits) == (errors.RETENTION_CHANGED, 5)
+    assert (raised.value.kind, store.commits) == (errors.RetentionChanged.kind, 5)
     assert there <= repo.run_names()
     store.before = None
     assert repo.sweep().removed
@@ -53,7 +53,7 @@ def test_a_sweep_that_has_lost_its_lease_deletes_nothing(tmp_path: Path) -> None
     store.after = lambda: break_lease(store, lease_state(store).number, now=repo.now)
     with pytest.raises(BackstayError) as raised:
         repo.sweep()
-    assert (raised.value.kind, repo.run_names()) == (errors.LEASE_LOST, there)
+    assert (raised.value.kind, repo.run_names()) == (errors.LeaseLost.kind, there)
 
 
 def days_apart(directory: Path) -> tuple[MaintainedRepository, OvertakingStore]:
@@ -82,7 +82,7 @@ def test_a_backup_that_a_restore_just_began_to_read_keeps_its_keys(tmp_path: Pat
     assert first.where in {blob.name for blob in store.list("manifests/")}
 
 
-@pytest.mark.parametrize("kind", [errors.BLOB_LOCKED, errors.STORAGE_DENIED, errors.STORAGE_FAILED])
+@pytest.mark.parametrize("kind", [errors.BlobLocked.kind, errors.StorageDenied.kind, errors.StorageFailed.kind])
 def test_a_locked_object_is_reported_and_any_other_refusal_ends_the_sweep(
     kind: errors.ErrorKind, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -93,11 +93,11 @@ def test_a_locked_object_is_reported_and_any_other_refusal_ends_the_sweep(
 
     def refused(name: str) -> None:
         if name == manifests[0]:
-            raise kind.error("no", where=name)
+            raise errors.error_class(kind.code)("no", where=name)
         delete(name)
 
     monkeypatch.setattr(store, "delete", refused)
-    if kind is errors.STORAGE_FAILED:
+    if kind is errors.StorageFailed.kind:
         with pytest.raises(BackstayError) as raised:
             repo.sweep()
         assert raised.value.kind is kind
@@ -142,7 +142,7 @@ def test_without_a_policy_at_most_a_fifth_of_the_points_goes(expired: int, is_re
         return
     with pytest.raises(BackstayError) as raised:
         sweep(repo.opened(readable=False), repo.writer, clock=repo.clock)
-    assert raised.value.kind is errors.RETENTION_REFUSED
+    assert isinstance(raised.value, errors.RetentionRefused)
 
 
 def test_a_sweep_counts_the_objects_and_bytes_that_it_deletes(tmp_path: Path) -> None:
@@ -174,7 +174,7 @@ def test_without_a_policy_at_most_a_fifth_of_the_points_loses_its_history(
         return
     with pytest.raises(BackstayError) as raised:
         sweep(repository, repo.writer, clock=repo.clock)
-    assert raised.value.kind is errors.RETENTION_REFUSED
+    assert isinstance(raised.value, errors.RetentionRefused)
 
 
 def test_a_manifest_that_a_sweep_has_removed_is_not_called_rolled_back(tmp_path: Path) -> None:
@@ -190,7 +190,7 @@ def test_a_manifest_that_a_sweep_has_removed_is_not_called_rolled_back(tmp_path:
     store.delete(newest.where)
     with pytest.raises(BackstayError) as raised:
         require_seen(repository, newest.lineage, newest.sequence, newest.sha256)
-    assert raised.value.kind is errors.REPOSITORY_ROLLED_BACK
+    assert isinstance(raised.value, errors.RepositoryRolledBack)
 
 
 def test_a_sweep_explains_no_manifest_that_has_changed_and_none_of_a_damaged_lineage(tmp_path: Path) -> None:
@@ -203,7 +203,7 @@ def test_a_sweep_explains_no_manifest_that_has_changed_and_none_of_a_damaged_lin
         store.put(name, b"{}\n{}\n", create_only=create_only)
         with pytest.raises(BackstayError) as raised:
             require_seen(repo.opened(), first.lineage, first.sequence, first.sha256)
-        assert raised.value.kind is errors.REPOSITORY_ROLLED_BACK
+        assert isinstance(raised.value, errors.RepositoryRolledBack)
         store.delete(first.where)
 
 
@@ -217,7 +217,7 @@ def test_a_sweep_explains_no_missing_manifest_that_is_newer_than_it(tmp_path: Pa
     assert not repo.catalogue().damage
     with pytest.raises(BackstayError) as raised:
         require_seen(repo.opened(), last.lineage, last.sequence, last.sha256)
-    assert raised.value.kind is errors.REPOSITORY_ROLLED_BACK
+    assert isinstance(raised.value, errors.RepositoryRolledBack)
 
 
 def test_a_locked_run_stays_and_counts_as_neither_removed_nor_freed(
@@ -267,19 +267,19 @@ def test_a_sweep_commits_nothing_more_after_it_has_lost_its_lease(tmp_path: Path
     store.after = lambda: break_lease(store, lease_state(store).number, now=repo.now)
     with pytest.raises(BackstayError) as raised:
         repo.sweep()
-    assert (raised.value.kind, store.commits) == (errors.LEASE_LOST, 1)
+    assert (raised.value.kind, store.commits) == (errors.LeaseLost.kind, 1)
 
 
 def test_an_error_of_the_storage_ends_a_sweep_at_once(tmp_path: Path) -> None:
     repo, _, store = ready(tmp_path)
 
     def refused() -> None:
-        raise errors.STORAGE_FAILED.error("no", where="here")
+        raise errors.StorageFailed("no", where="here")
 
     store.before = refused
     with pytest.raises(BackstayError) as raised:
         repo.sweep()
-    assert (raised.value.kind, store.commits) == (errors.STORAGE_FAILED, 1)
+    assert (raised.value.kind, store.commits) == (errors.StorageFailed.kind, 1)
 
 
 def test_a_sweep_removes_old_pins_and_keeps_room_for_the_next_one(tmp_path: Path) -> None:

@@ -319,7 +319,7 @@ def test_an_unreadable_key_is_a_problem_that_says_sudo_or_the_group(host: Host) 
     chosen = discover(files=Unprivileged(host.root)).chosen
     assert chosen is not None
     assert chosen.problem is not None
-    assert chosen.problem.kind is errors.CREDENTIALS_UNREADABLE
+    assert isinstance(chosen.problem, errors.CredentialsUnreadable)
     assert chosen.problem.where == host.path(HEALTHCHECK[1])
     assert "sudo" in chosen.problem.next_step
     assert "group" in chosen.problem.next_step or not (host.root / HEALTHCHECK[1]).stat().st_mode & 0o040

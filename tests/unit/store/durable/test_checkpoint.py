@@ -164,7 +164,7 @@ def test_a_child_that_starts_while_the_builder_is_stopped_is_ended(
     monkeypatch.setattr(subprocess, "Popen", started)
     with pytest.raises(BackstayError) as raised:
         builder(tmp_path, 1, tmp_path / "new", LocalStoreDisk())
-    assert raised.value.kind is errors.CHECKPOINT_FAILED
+    assert isinstance(raised.value, errors.CheckpointFailed)
     stopping.join()
 
 
@@ -190,6 +190,6 @@ def test_a_disk_that_refuses_the_new_base_is_a_declared_error(tmp_path: Path, mo
     monkeypatch.setattr(store.disk, "sync_directory", refused, raising=False)
     with pytest.raises(BackstayError) as raised:
         checkpoint(store)
-    assert raised.value.kind is errors.TARGET_FULL
+    assert isinstance(raised.value, errors.TargetFull)
     monkeypatch.undo()
     store.close()

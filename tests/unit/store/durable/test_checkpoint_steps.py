@@ -118,11 +118,11 @@ def test_files_of_builds_that_were_killed_are_removed(store: DurableStore, tmp_p
 
 def test_a_snapshot_that_cannot_be_built_ends_with_the_reason(store: DurableStore) -> None:
     def build(*_: object) -> None:
-        raise errors.CHECKPOINT_FAILED.error("no", where="here")
+        raise errors.CheckpointFailed("no", where="here")
 
     with pytest.raises(BackstayError) as raised, snapshot_file(store, build=build):
         pass
-    assert raised.value.kind is errors.CHECKPOINT_FAILED
+    assert isinstance(raised.value, errors.CheckpointFailed)
 
 
 def test_history_that_a_checkpoint_leaves_out_takes_no_room_any_more(store: DurableStore) -> None:

@@ -53,7 +53,7 @@ def test_an_entry_that_cannot_be_applied_is_named(tmp_path: Path) -> None:
     for data in (whole.data[:-3], b"\x9a\x7d\x00"):  # cut short, and a request of a later etcd
         with pytest.raises(BackstayError) as raised:
             replay(empty(), [whole._replace(data=data)], tmp_path)
-        assert raised.value.kind is errors.LOG_INVALID and "7" in raised.value.what + raised.value.why
+        assert isinstance(raised.value, errors.LogInvalid) and "7" in raised.value.what + raised.value.why
     assert list(bodies([whole, whole._replace(data=b""), whole._replace(data=whole.data[:-3])])) == [Put(b"a", b"b")]
 
 
@@ -63,7 +63,7 @@ def test_a_change_of_the_raft_configuration_is_never_taken_for_a_request(tmp_pat
     state = empty()
     with pytest.raises(BackstayError) as raised:
         replay(state, [put_like], tmp_path)
-    assert raised.value.kind is errors.LOG_INVALID and not list(state.records())
+    assert isinstance(raised.value, errors.LogInvalid) and not list(state.records())
 
 
 def test_an_anonymous_put_changes_nothing_once_access_control_is_on() -> None:
@@ -181,7 +181,7 @@ def test_a_log_whose_older_segment_is_cut_while_it_is_read_has_changed(tmp_path:
     store.close()
     command = [sys.executable, "-c", _CUT_THEN_READ, str(tmp_path / "data/member/wal"), "copied"]
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
-    assert (done.returncode, done.stdout.strip()) == (0, errors.SOURCE_CHANGED.code), done.stderr
+    assert (done.returncode, done.stdout.strip()) == (0, errors.SourceChanged.kind.code), done.stderr
 
 
 def test_an_entry_that_this_release_does_not_know_stops_the_start(tmp_path: Path) -> None:
@@ -190,7 +190,7 @@ def test_an_entry_that_this_release_does_not_know_stops_the_start(tmp_path: Path
     state = empty()
     with pytest.raises(BackstayError) as raised:
         replay(state, [known, unknown], tmp_path)
-    assert raised.value.kind is errors.LOG_INVALID and "entry 3" in str(raised.value)
+    assert isinstance(raised.value, errors.LogInvalid) and "entry 3" in str(raised.value)
 
 
 @pytest.mark.parametrize("size", [0, 8, 3 << 20])

@@ -42,7 +42,7 @@ def test_plain_as_the_first_line_turns_sealing_off_and_old_values_stay_readable(
 def test_an_unusable_line_is_named_but_not_quoted(line: str, why: str) -> None:
     with pytest.raises(BackstayError) as caught:
         read_key_file(new_key_file(ONE) + line + "\n", "keys")
-    assert caught.value.kind is errors.ENCRYPTION_CONFIG_INVALID
+    assert isinstance(caught.value, errors.EncryptionConfigInvalid)
     assert (caught.value.where, why in str(caught.value.why)) == ("keys:3", True)
     assert line not in str(caught.value)
 

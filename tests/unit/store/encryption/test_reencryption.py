@@ -99,7 +99,7 @@ def test_without_its_key_a_store_stays_closed_and_unchanged(wrong: Sealing | Non
     before = content(data)
     with pytest.raises(BackstayError, match="store-630dcd29") as caught, opened(data, wrong):
         pass
-    assert caught.value.kind is errors.STORE_KEY_MISSING
+    assert isinstance(caught.value, errors.StoreKeyMissing)
     assert content(data) == before
 
 

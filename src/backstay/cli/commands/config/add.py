@@ -85,7 +85,7 @@ def command(
         of_others = access_to_side(of_others, SOURCE, other, location)
     existing = setup_keys(chosen.repositories, of_others, call.reporting, root_key, searched)
     if existing is None:
-        raise errors.KEY_UNAVAILABLE.error(
+        raise errors.KeyUnavailable(
             f"this user writes to no encrypted repository of `{chosen.name}` that answers, so there are no keys to take over",
             next_step=advice("run the command with sudo, on a host that makes the backups. Or {}", advice(_BY_HAND)),
         )
@@ -93,7 +93,7 @@ def command(
     text = _extended_text(file, chosen.name, name, location, model.identity)
     kit = directory / kit_file_name(name)
     if file_status.exists(kit):
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"the key file `{kit}` exists, and this command does not overwrite keys",
             next_step="specify another name with `--to NAME=REPO`, or another directory with --keys",
         )
@@ -136,15 +136,13 @@ def command(
 
 
 def _extended_text(file: Path, cluster: str, name: str, location: str, identity: Path | None) -> str:
-    """The new text of `file`. Raises `USAGE` now, while no repository has been created."""
+    """The new text of `file`. Raises `Usage` now, while no repository has been created."""
     if not os.access(file.parent, os.W_OK):
-        raise errors.USAGE.error(f"this user cannot change `{file}`", next_step="run the command with sudo")
+        raise errors.Usage(f"this user cannot change `{file}`", next_step="run the command with sudo")
     try:
         text = with_repository(decode_text(file.read_bytes()), cluster, name, location, str(identity or ""))
     except ValueError as problem:
-        raise errors.USAGE.error(
-            f"backstay cannot edit `{file}`", why=str(problem), next_step=advice(_BY_HAND)
-        ) from problem
+        raise errors.Usage(f"backstay cannot edit `{file}`", why=str(problem), next_step=advice(_BY_HAND)) from problem
     if mistakes := read(text.encode()).mistakes:
-        raise errors.USAGE.error(f"`{name}` cannot be added", why=mistakes[0].problem, next_step=mistakes[0].suggestion)
+        raise errors.Usage(f"`{name}` cannot be added", why=mistakes[0].problem, next_step=mistakes[0].suggestion)
     return text

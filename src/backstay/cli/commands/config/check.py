@@ -52,7 +52,7 @@ def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
     """
     if file_status.is_dir(Path(file or config)) and (file or config):
         if test_alert:
-            raise errors.USAGE.error("--test-alert needs one file, not a directory", where=file or config)
+            raise errors.Usage("--test-alert needs one file, not a directory", where=file or config)
         readings = {path: _checked(path, call) for path in chosen_files(file or config)}
         call.show(
             [_reading_plain(*both) for both in readings.items()],
@@ -162,7 +162,7 @@ def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:
     receivers = chosen_receivers(configuration, access.environment)
     unread = () if access.environment.get(VARIABLE) else resolve_receivers(configuration.receivers).unresolved
     if not receivers and not unread:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the configuration has no receiver for alerts",
             next_step='add the line alert = "ops@example.org" at the beginning of the file, above all [sections]',
         )

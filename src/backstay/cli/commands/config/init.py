@@ -225,7 +225,7 @@ class _Setup:
 
 def _check_file(file: Path, places: Sequence[str]) -> None:
     if not places and (file_status.is_dir(file) or ("/" in str(file) and not file.suffix)):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{file}` looks like the location of a repository, but the command expects the path of a configuration file here",
             next_step=f"specify where backups go with `{fragment('--to {}', file)}`",
         )
@@ -261,7 +261,7 @@ def _with_host_settings(
 
 
 def _plan(call: Call, file: Path, settings: ClusterSettings, keys: Keys, password: str | None) -> _Setup:
-    """Raises `CONFIGURATION_INVALID` if the settings give no valid file."""
+    """Raises `ConfigurationInvalid` if the settings give no valid file."""
     settings, lacking = _with_companions(settings, host_root(call.environment))
     inline = text_of(settings)
     access = Access.from_arguments((), call.environment).of(read(inline.encode()).require(str(file)))
@@ -285,7 +285,7 @@ def _plan(call: Call, file: Path, settings: ClusterSettings, keys: Keys, passwor
 
 
 def _confirm_repetition(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]]) -> None:
-    """Say that everything exists already. Raises `TARGET_EXISTS` if it does not, or has other settings."""
+    """Say that everything exists already. Raises `TargetExists` if it does not, or has other settings."""
     publics = (public for _, public in recipients)
     locations = setup.settings.repositories.values()
     if not _has_same_settings(setup) or not has_repositories(locations, publics, setup.access):
@@ -309,7 +309,7 @@ def _has_same_settings(setup: _Setup) -> bool:
 def _refuse_existing_keys(keys: Keys) -> None:
     for path in (keys.operator, *keys.recovery.values()):
         if file_status.exists(path):
-            raise errors.TARGET_EXISTS.error(
+            raise errors.TargetExists(
                 f"the key file `{path}` exists, and this command does not overwrite keys",
                 where=str(path),
                 next_step="specify another directory with --keys",
@@ -357,7 +357,7 @@ def _note_what_lacks(call: Call, setup: _Setup, *, has_password: bool, needs_no_
 
 
 def _exists_error(file: Path) -> errors.BackstayError:
-    return errors.TARGET_EXISTS.error(
+    return errors.TargetExists(
         f"the file `{file}` already exists, and this command does not change existing files",
         where=str(file),
         next_step=advice(
@@ -375,9 +375,9 @@ def _changes(
     counts: Mapping[str, int],
     environment: Mapping[str, str],
 ) -> dict[str, str | int]:
-    """The keys of an own tier; none if the options change nothing. Raises `USAGE`."""
+    """The keys of an own tier; none if the options change nothing. Raises `Usage`."""
     if archive and no_archive:
-        raise errors.USAGE.error("--archive and --no-archive contradict each other", next_step="leave out one of them")
+        raise errors.Usage("--archive and --no-archive contradict each other", next_step="leave out one of them")
     changes: dict[str, str | int] = {key: text for key, text in (("schedule", schedule), ("archive", archive)) if text}
     if schedule or timezone or counts:
         changes["timezone"] = timezone or local_zone_name(environment, host_root(environment))
@@ -386,14 +386,14 @@ def _changes(
             if key in changes:
                 check(changes[key])
         except Wrong as wrong:
-            raise errors.USAGE.error(wrong.problem, where=f"--{key}", next_step=wrong.suggestion) from None
+            raise errors.Usage(wrong.problem, where=f"--{key}", next_step=wrong.suggestion) from None
     return {**changes, **counts}
 
 
 def _asked(cluster: str, tier: str, alert: tuple[str, ...]) -> tuple[tuple[str, ...], str, str, tuple[str, ...]]:
-    """Ask for places, cluster, tier and alert. Raises `USAGE` without a terminal."""
+    """Ask for places, cluster, tier and alert. Raises `Usage` without a terminal."""
     if not sys.stdin.isatty():
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--to is missing",
             why="--to names the storage for the backups, and no terminal is available to ask for it",
             next_step="add `--to /mnt/backups`, or another storage such as `--to s3://bucket/etcd`",
@@ -423,7 +423,7 @@ def named_locations(locations: Sequence[str], taken: Collection[str] = ()) -> di
         if not separator or "/" in name:
             name, location = PLACES[number] if number < len(PLACES) else f"{stem}-{number + 1}", written
         if name in found or name in taken:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"two repositories have the name {name!r}",
                 where="--to",
                 next_step="give each a different name: `--to NAME=REPO`",

@@ -61,7 +61,7 @@ def write_status(
     reporting: Reporting,
     words: Words,
 ) -> None:
-    """Write `statuses`, and the first pages of their clusters, as one file. Raises `TARGET_EXISTS`."""
+    """Write `statuses`, and the first pages of their clusters, as one file. Raises `TargetExists`."""
     sources = Sources(resolve({}, {}), access, cluster=cluster, cache=NO_CACHE)
     page = status_page(made_site(source, sources, Settings(), reporting), statuses, words)
     write_durable(LocalDisk(), target, filled(page.template, page.values), mode=0o644)
@@ -85,7 +85,7 @@ def _configured(access: Access, cluster: str, options: Options) -> Sequence[Data
                     name, repository, own, configured.name, str(file), is_repository=True, has_all_copies=True
                 )
     if not found:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{files[0]}` names no repository for {f'the cluster `{cluster}`' if cluster else 'any cluster'}",
             next_step="specify a repository, a snapshot file or `live`",
         )

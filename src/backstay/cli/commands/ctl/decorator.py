@@ -123,14 +123,14 @@ class Ctl:
             ]
 
     def save_history(self, client: Client, revision: int, *, allow_unsaved: bool) -> None:
-        """Save the changes that the archive lacks, because a compaction at `revision` follows. Raises `COMPACTION_REFUSED`."""
+        """Save the changes that the archive lacks, because a compaction at `revision` follows. Raises `CompactionRefused`."""
         if not self.dry_run:
             override = ALLOWED_BY_OPTION if allow_unsaved else ""
             environment = invocation.current().environment
             save_before_compaction(client.options, revision, environment, self.reporting, override=override)
 
     def defragment(self, member: Client) -> None:
-        """Defragment the member of one of `endpoint_clients`. Unlike etcdctl, this raises `TARGET_FULL` for a lack of room."""
+        """Defragment the member of one of `endpoint_clients`. Unlike etcdctl, this raises `TargetFull` for a lack of room."""
         member.log_in()
         require_room_for_copy(member, host_root(invocation.current().environment))
         member.exchange(DEFRAGMENT, rpc.DefragmentRequest())

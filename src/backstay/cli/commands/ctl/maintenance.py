@@ -157,7 +157,7 @@ def _health(endpoint_client: tuple[str, Client]) -> Health:
         begun = time.monotonic()
         client.exchange(methods.RANGE, rpc.RangeRequest(key=_HEALTH_KEY))
     except errors.BackstayError as problem:
-        if problem.kind is not errors.PERMISSION_DENIED:  # etcd can only deny permission if it has a quorum
+        if not isinstance(problem, errors.PermissionDenied):  # etcd can only deny permission if it has a quorum
             return Health(text, time.monotonic() - begun, error_message(problem))
     took = time.monotonic() - begun
     try:

@@ -43,7 +43,7 @@ def command(call: RepositoryCall, *, backups: tuple[str, ...], cluster: str) -> 
     To delete a key in a running etcd, use `backstay del`.
     """
     if not backups:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "you must specify the backup",
             next_step=advice("choose an id from `backstay list`; `backstay del KEY` deletes a key in etcd"),
         )
@@ -68,18 +68,16 @@ def command(call: RepositoryCall, *, backups: tuple[str, ...], cluster: str) -> 
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
-    """The backups that `words` name, oldest first. Raises `POINT_NOT_FOUND` unless each word names exactly one."""
+    """The backups that `words` name, oldest first. Raises `PointNotFound` unless each word names exactly one."""
     ids = {_only_match(copies, word, now).first.id for word in words}
     chosen = [backup for backup in copies.backups if any(map(backup.has_id, ids))]
     if len({backup.first.cluster for backup in chosen}) > 1:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "these backups belong to several clusters", next_step="run the command once for each cluster"
         )
     existing = in_state(chosen, State.KEPT, State.MARKED)
     if not existing:
-        gone = errors.POINT_NOT_FOUND.error(
-            f"the backup {words[0]} is already deleted", next_step="nothing is left to do"
-        )
+        gone = errors.PointNotFound(f"the backup {words[0]} is already deleted", next_step="nothing is left to do")
         raise next(iter(copies.failures.values()), gone)
     return existing
 
@@ -91,7 +89,7 @@ def _only_match(copies: AllCopies, word: str, now: datetime) -> Backup:
         problem.next_step = advice("{}; `backstay del KEY` deletes a key in etcd", problem.next_step)
         raise problem
     if len(found) > 1:
-        raise errors.POINT_NOT_FOUND.error(
+        raise errors.PointNotFound(
             f"`{word}` fits {len(found)} backups",
             why="the newest are " + ", ".join(backup.first.id for backup in found[-_MOST_NAMED:]),
             next_step="write the id of each backup that you mean",

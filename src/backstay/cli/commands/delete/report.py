@@ -195,7 +195,7 @@ def refusal(copies: AllCopies, plans: Mapping[str, DeletionPlan], repository: st
         case Protection.LAST_GOOD:
             why = f"{subject} is the last good one: no later backup is intact, current and as complete"
             step = advice("make a new backup first: `{}`", _backup_command(copies, repository, first.copy.cluster))
-    return errors.BACKUP_PROTECTED.error(f"nothing was deleted: {why}", where=", ".join(places), next_step=step)
+    return errors.BackupProtected(f"nothing was deleted: {why}", where=", ".join(places), next_step=step)
 
 
 def _step_after_loss(obstacle: Obstacle, repository: str) -> str:

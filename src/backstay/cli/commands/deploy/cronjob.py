@@ -291,16 +291,16 @@ def _describe_alerts(receivers: Sequence[str], alerts: AlertSecret, options: Pod
 def _pairs(texts: tuple[str, ...], option: str) -> dict[str, str]:
     for text in texts:
         if text.find("=") < 1:
-            raise errors.USAGE.error(f"`{text}` does not have the form KEY=VALUE", where=option)
+            raise errors.Usage(f"`{text}` does not have the form KEY=VALUE", where=option)
     return dict(text.split("=", 1) for text in texts)
 
 
 def _schedule(text: str) -> str:
-    """A schedule that Kubernetes accepts; empty for the schedule of the tier. Raises `USAGE`."""
+    """A schedule that Kubernetes accepts; empty for the schedule of the tier. Raises `Usage`."""
     try:
         return read_schedule(text) if text else ""
     except ValueError as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` is not a valid cron schedule",
             where="--schedule",
             why=str(problem),
@@ -354,7 +354,7 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
 def _cpu_limit(text: str) -> str:
     """Kubernetes refuses a limit below the request, which is 100m."""
     if text and not re.fullmatch(r"[1-9]\d{2,}m|[1-9]\d*(\.\d{1,3})?|0\.[1-9]\d{0,2}", text, re.ASCII):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` is not a CPU limit of at least 100m", where="--cpu", next_step="write it like 1, 0.5 or 500m"
         )
     return text
@@ -364,4 +364,4 @@ def _quantity(text: str, option: str) -> str:
     try:
         return kubernetes_quantity(text)
     except ValueError as problem:
-        raise errors.USAGE.error(str(problem), where=option) from problem
+        raise errors.Usage(str(problem), where=option) from problem

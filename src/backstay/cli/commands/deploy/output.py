@@ -13,12 +13,12 @@ _FILE_MODE = 0o644
 
 
 def deliver(documents: Mapping[str, str], directory: Path | None, separator: str) -> str:
-    """The text to print: the documents, or the paths of their files. Raises `TARGET_EXISTS` before it writes the first file."""
+    """The text to print: the documents, or the paths of their files. Raises `TargetExists` before it writes the first file."""
     if directory is None:
         return separator.join(text.removesuffix("\n") for text in documents.values())
     for name in documents:
         if file_status.exists(directory / name):
-            raise errors.TARGET_EXISTS.error(f"`{directory / name}` exists", where=str(directory / name))
+            raise errors.TargetExists(f"`{directory / name}` exists", where=str(directory / name))
     directory.mkdir(parents=True, exist_ok=True)
     for name, text in documents.items():
         write_durable(LocalDisk(), directory / name, text.encode(), mode=_FILE_MODE)

@@ -6,20 +6,20 @@ from backstay.backups.deploy.pod import FILES, SecretKey, ServiceOptions
 
 
 def secret_key(text: str, option: str) -> SecretKey | None:
-    """The value of an option of the form SECRET/KEY; None if it is empty. Raises `USAGE`."""
+    """The value of an option of the form SECRET/KEY; None if it is empty. Raises `Usage`."""
     if not text:
         return None
     name, _, key = text.partition("/")
     if not name or not key or "/" in key:
-        raise errors.USAGE.error(f"`{text}` does not have the form SECRET/KEY", where=option)
+        raise errors.Usage(f"`{text}` does not have the form SECRET/KEY", where=option)
     return SecretKey(name=name, key=key)
 
 
 def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceOptions | None:
-    """`service` if etcd is behind a Service. Raises `USAGE` if the pods would lack a file, or if an option has no effect."""
+    """`service` if etcd is behind a Service. Raises `Usage` if the pods would lack a file, or if an option has no effect."""
     if not deployment.service_namespace:
         if service != ServiceOptions():
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "an option for an etcd behind a Service was given, but no endpoint is the name of a Service",
                 next_step="in backstay.toml, write the endpoint as http://SERVICE.NAMESPACE.svc:2379",
             )
@@ -48,4 +48,4 @@ def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceO
 
 
 def _refusal(why: str, next_step: str) -> errors.BackstayError:
-    return errors.USAGE.error("cannot create the pods for an etcd behind a Service", why=why, next_step=next_step)
+    return errors.Usage("cannot create the pods for an etcd behind a Service", why=why, next_step=next_step)

@@ -122,7 +122,7 @@ def systemd(
     With --hosts, each host also gets backstay.toml and its own signing key. The recovery kits stay on this machine.
     """
     if remove and (start or host_names is not None):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--remove cannot be combined with --start or --hosts",
             next_step=advice("run `sudo backstay deploy systemd --remove` on each host"),
         )
@@ -130,7 +130,7 @@ def systemd(
         file = chosen_file(config)
         return start_hosts(call, host_names, file, cluster, metrics_dir=metrics_dir, kit_files=kit_files, start=start)
     if kit_files:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--root-key needs --hosts",
             next_step=advice("to admit only this host, run `backstay admit REPO --root-key KIT`"),
         )

@@ -43,7 +43,7 @@ def start_hosts(
     """Check all hosts, and then set up one after the other. Raises the errors of `plan_hosts` and `deploy_host`."""
     refuse_other_options(("cluster", "--config", "--metrics-dir", "--root-key", "--start"))
     if not start and not call.dry_run:
-        raise errors.USAGE.error("--hosts needs --start", next_step="add --start, or --dry-run to see the plan")
+        raise errors.Usage("--hosts needs --start", next_step="add --start, or --dry-run to see the plan")
     configuration = load(file)
     chosen = named_cluster(configuration, cluster, file)
     state = Access.from_arguments((), call.environment).of(configuration).state_directory

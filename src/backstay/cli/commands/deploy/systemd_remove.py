@@ -22,10 +22,10 @@ _WITH_SECRETS = ("recover", "repair", "hosts", "snapshots")
 
 
 def remove_units(call: Call, deployment: Deployment, directory: Path | None, config: Path) -> None:
-    """Disable the units of `deployment`, and move them aside. Raises `HOST_REFUSED`."""
+    """Disable the units of `deployment`, and move them aside. Raises `HostRefused`."""
     manager = systemd.running_systemd()
     if manager is None:
-        raise errors.HOST_REFUSED.error(
+        raise errors.HostRefused(
             "systemd does not run on this host",
             next_step="end `backstay run`, or take its line out of the crontab; the backups and the keys stay",
         )

@@ -33,14 +33,14 @@ def start_units(
 ) -> ExitStatus:
     """Install and start `units`, which run `program` with the file `config`. The units were generated from `source`.
 
-    Raises `HOST_REFUSED` without systemd, and what `install` and `start` raise.
+    Raises `HostRefused` without systemd, and what `install` and `start` raise.
     """
     manager = systemd.running_systemd()
     if manager is None:
         command = [*program, "run", "--once", "--cluster", deployment.cluster, "--config", str(config)]
         line = f"* * * * * {shlex.join(command)} --quiet".replace("%", "\\%")  # cron ends a command at `%`
         whose = " as root" if os.geteuid() == 0 else ""
-        raise errors.HOST_REFUSED.error(
+        raise errors.HostRefused(
             "systemd does not run on this host", next_step=f"run `crontab -e`{whose}, and add this line: {line}"
         )
     root = host_root(call.environment)

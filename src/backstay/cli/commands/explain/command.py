@@ -70,7 +70,7 @@ def command(call: Call, *, code: str | None) -> None:
         return
     if not wanted:
         near = difflib.get_close_matches(code, [explanation.code for explanation in known], n=1)
-        raise errors.CODE_UNKNOWN.error(
+        raise errors.CodeUnknown(
             f"no error or finding has the code {code!r}",
             why=f"did you mean {near[0]!r}?" if near else "",
         )

@@ -112,7 +112,7 @@ def _remedy(
     made = encryption_remedy(resources, provider, now, secrets.token_bytes, present=present)
     refuse_lost_keys(objects, read_configuration(made.configuration, str(file)))
     if file_status.exists(file):
-        raise errors.TARGET_EXISTS.error(
+        raise errors.TargetExists(
             f"`{file}` already exists", where="--remedy", next_step="give --remedy the name of a new file"
         )
     require_outside_git(file, "--remedy")

@@ -124,7 +124,7 @@ def diff(
         kube = replace(kube, sources=sources_of_cluster(sources, older))
         words = (older, *words) if is_one else (older, LIVE, *words)
     if len(words) < (1 if is_one else 2):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the command needs two sources to compare",
             next_step="add a source to compare with, such as `live`, or compare two revisions of one source with --from REVISION",
         )

@@ -24,5 +24,5 @@ patch_option = click.option(
 
 
 def patches_of(files: Sequence[Path]) -> tuple[Patch, ...]:
-    """The patches of all files. Raises `PATCH_INVALID`."""
+    """The patches of all files. Raises `PatchInvalid`."""
     return tuple(patch for file in files for patch in read_patches(file))

@@ -31,7 +31,7 @@ class Listing:
     """Prints a list, sorted by `order`. If `order` is None, the list is not sorted.
 
     At most `held_bytes` of text stay in memory. The rest goes to a temporary file in the directory that `spill` returns. Raises
-    `TARGET_FULL` if the disk of that directory is full.
+    `TargetFull` if the disk of that directory is full.
     """
 
     order: Callable[[JsonObject], SortKey] | None
@@ -78,7 +78,7 @@ class Listing:
 def in_order(
     pieces: Iterable[tuple[SortKey, list[str]]], spill: Callable[[], Path], held_bytes: int = _HELD_BYTES
 ) -> Iterator[list[str]]:
-    """The texts of the pieces, sorted by `SortKey`. Pieces with the same `SortKey` keep their order. Raises `TARGET_FULL`."""
+    """The texts of the pieces, sorted by `SortKey`. Pieces with the same `SortKey` keep their order. Raises `TargetFull`."""
     numbered = ((sort_key, number, piece) for number, (sort_key, piece) in enumerate(pieces))
     held: list[_Piece] = []
     size = 0

@@ -177,7 +177,7 @@ def _refuse_single(question: Question, obj: KubernetesObject) -> None:
     if question.is_single:
         why = str(obj.problem) if obj.problem is not None else obj.text
         is_closed = bool(obj.encrypted)
-        raise errors.OBJECT_UNREADABLE.error(
+        raise errors.ObjectUnreadable(
             f"{obj.identity} cannot be decoded",
             why=why,
             next_step=""

@@ -80,9 +80,7 @@ def history(
         read = _read_repository(call, kube, source, find_keys)
     found = list(revisions_of(read.versions, show_secrets=show_secrets))
     if not found:
-        raise errors.OBJECT_NOT_FOUND.error(
-            f"{' '.join(words)} has no stored revision", where=read.where, why=read.period
-        )
+        raise errors.ObjectNotFound(f"{' '.join(words)} has no stored revision", where=read.where, why=read.period)
     found = found[-limit:] if limit else found
     deleted = read.deleted
     with HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets:
@@ -143,7 +141,7 @@ def _keys(words: tuple[str, ...], namespace: str | None, objects: Objects) -> li
     """The keys that the object may have."""
     question = ask(words, objects, namespace=namespace, everywhere=False)
     if not question.is_single:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the command shows the history of only one object",
             next_step="name one object: TYPE NAME, TYPE/NAME or its key",
         )

@@ -54,7 +54,7 @@ class Output:
         return self.form.comes_in_parts and self.listing.order is None
 
     def text(self, groups: Sequence[Group], objects: Objects, question: Question) -> Iterable[str]:
-        """The text of all groups, part by part. Raises `USAGE` for a template that cannot be applied."""
+        """The text of all groups, part by part. Raises `Usage` for a template that cannot be applied."""
         if self.form.is_table:
             return self._table(groups, objects, question)
         every = itertools.chain.from_iterable(found for _, found in groups)
@@ -131,7 +131,7 @@ def _order(path: str) -> Callable[[JsonObject], SortKey] | None:
         try:
             yield
         except errors.FormatError as problem:
-            raise errors.USAGE.error(problem.what, where="--sort-by", why=problem.why) from problem
+            raise errors.Usage(problem.what, where="--sort-by", why=problem.why) from problem
 
     def sort_key(item: JsonObject) -> SortKey:
         with explained():

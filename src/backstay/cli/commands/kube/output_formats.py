@@ -61,17 +61,17 @@ class Form(NamedTuple):
 
 
 def read_form(text: str) -> Form:
-    """Parse the value of -o. Raises `USAGE`."""
+    """Parse the value of -o. Raises `Usage`."""
     name, equals, argument = text.partition("=")
     if name in WITH_ARGUMENT:
         if not argument:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"-o {name} needs a template", next_step=f"write the template after an equals sign: -o {name}=TEMPLATE"
             )
         return Form(name, argument)
     if name not in (*TABLES, *PLAIN) or equals:
         known = ", ".join((*TABLES, *PLAIN, *(f"{form}=..." for form in WITH_ARGUMENT)))
-        raise errors.USAGE.error(f"unknown output format {text!r}", next_step=f"choose {known}")
+        raise errors.Usage(f"unknown output format {text!r}", next_step=f"choose {known}")
     return Form(name)
 
 
@@ -106,7 +106,7 @@ def text_of(
     """The text of objects in every form except a table. The text ends with a line break only if it does in kubectl.
 
     Objects are not kept in memory, except for a JSONPath template about the whole list. `listing` sorts the output.
-    Raises `USAGE` for an invalid template.
+    Raises `Usage` for an invalid template.
     """
     if form.name == "name":
         return listing.texts((obj.json, one_line(f"{_kind(obj)}/{obj.identity.name}") + "\n") for obj in every)
@@ -131,9 +131,9 @@ def _printed(
     try:
         yield from _written(form, items, listing, is_single=is_single, headers=headers)
     except FormatError as problem:
-        raise errors.USAGE.error(problem.what, where=f"-o {form.name}", why=problem.why) from problem
+        raise errors.Usage(problem.what, where=f"-o {form.name}", why=problem.why) from problem
     except RecursionError as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "an object is nested too deeply for this format",
             where=f"-o {form.name}",
             next_step=advice("`backstay get SOURCE KEY --show-secrets` shows the stored bytes of an object"),

@@ -55,7 +55,7 @@ class Screens:
     def ask(self, named: Plan) -> Plan | None:
         """Print the plan, and ask once. Returns the plan to carry out; None if a person at a terminal wants nothing.
 
-        Raises `INTERRUPTED` if a script does not confirm.
+        Raises `Interrupted` if a script does not confirm.
         """
         job = self._job
         shown = named if job.whole is None else job.whole.plan

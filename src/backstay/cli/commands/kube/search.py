@@ -171,7 +171,7 @@ def _has_secrets(objects: Objects, resources: list[Resource], namespace: str | N
 
 def _words(words: tuple[str, ...], *, has_others: bool) -> tuple[str, str]:
     if len(words) > 2 or (not words and not has_others):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the command needs one text to search for",
             next_step="write the text last, and put it in quotes if it has spaces. A type such as `pods` may come before it. "
             "To search without a text, use --label, --field or --jsonpath",
@@ -192,7 +192,7 @@ def _searches(text: str, label: str, field: str, jsonpath: str, *, ignore_case: 
             *([search.for_text(text, ignore_case=ignore_case)] if text else []),
         ]
     except errors.FormatError as problem:
-        raise errors.USAGE.error(problem.what, why=problem.why) from problem
+        raise errors.Usage(problem.what, why=problem.why) from problem
 
 
 def _objects(

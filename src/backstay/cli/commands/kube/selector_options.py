@@ -56,5 +56,5 @@ def _choice(
     try:
         labels, fields = read_label_selector(selector), read_field_selector(field_selector)
     except errors.FormatError as problem:
-        raise errors.USAGE.error(problem.what, why=problem.why) from problem
+        raise errors.Usage(problem.what, why=problem.why) from problem
     return Choice(namespace, everywhere, Selectors(labels, fields), show_secrets)

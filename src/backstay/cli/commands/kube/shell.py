@@ -61,16 +61,16 @@ def command(
 
 def _check(call: Call, words: tuple[str, ...], file: Path | None) -> None:
     if file is not None and words:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--write-kubeconfig runs no command", next_step="give either --write-kubeconfig or a command"
         )
     if file is None and call.output is not Format.TABLE:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--output needs --write-kubeconfig, because otherwise the output is the command's",
             next_step="to pass options to the command, write `--` before it",
         )
     if words and shutil.which(words[0], path=call.environment.get("PATH")) is None:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the program `{words[0]}` was not found",
             next_step="install it, or give its path",
         )

@@ -117,7 +117,7 @@ async def run(program: Program, caught: asyncio.Queue[signal.Signals]) -> int:
     try:
         child = await asyncio.create_subprocess_exec(*program.words, env=program.environment)
     except OSError as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"the program `{program.words[0]}` cannot be started", why=problem.strerror or str(problem)
         ) from problem
 

@@ -207,11 +207,11 @@ def solution(call: Call) -> None:
 
 
 def _begun() -> tuple[Practice, Current]:
-    """The lab that was started last, running or not. Raises `LAB_ABSENT`."""
+    """The lab that was started last, running or not. Raises `LabAbsent`."""
     practice = output.practice()
     current = practice.current()
     if current is None:
-        raise errors.LAB_ABSENT.error("you have not started a lab")
+        raise errors.LabAbsent("you have not started a lab")
     return practice, current
 
 
@@ -220,7 +220,7 @@ def pause(call: Call) -> None:
     """Stop all processes of the lab, and its clock. Continue with `backstay lab resume`, also a day later."""
     current = output.practice().pause()
     if current is None:
-        raise errors.LAB_ABSENT.error("no lab is running")
+        raise errors.LabAbsent("no lab is running")
     at = output.clock(current.attempt.spent)
     text = f"{current.lab.name} is paused at {at}, and its processes are stopped. Continue with `{output.command_name()} resume`."
     call.show({"lab": current.lab.name, "seconds": round(current.attempt.spent)}, lambda: text)
@@ -243,7 +243,7 @@ def report(call: Call) -> None:
     """
     current = output.practice().current()
     if current is None:
-        raise errors.LAB_ABSENT.error("you have not started a lab")
+        raise errors.LabAbsent("you have not started a lab")
     call.show(current.attempt, lambda: _as_markdown(current))
 
 
@@ -293,7 +293,7 @@ def prove_lab(call: Call, *, name: str, tools: str, etcd: Path | None) -> None:
     if tools == ETCD or lab.needs_etcd:
         program = real_etcd(etcd, call.environment)
         if program is None:
-            raise errors.ETCD_PROGRAM_MISSING.error(
+            raise errors.EtcdProgramMissing(
                 "no etcd program was found for this lab",
                 next_step="install etcd, or give the path of its program with --etcd",
             )

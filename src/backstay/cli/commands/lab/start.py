@@ -117,7 +117,7 @@ def reset(call: Call, *, name: str | None, etcd: Path | None, length: str) -> No
     current = practice.current()
     chosen = name or (current.lab.name if current is not None else "")
     if not chosen:
-        raise errors.LAB_ABSENT.error("you have no lab to reset")
+        raise errors.LabAbsent("you have no lab to reset")
     call.confirm("The broken state comes back and the clock starts at 0:00. Sure?")
     if current is not None and find_supervisor(current.place) is not None:
         current = practice.inside()  # the new lab uses the same isolation as the shell
@@ -149,11 +149,9 @@ def _until(length: str) -> float:
     try:
         seconds = read_length(length).seconds or 0
     except ValueError as problem:
-        raise errors.USAGE.error(
-            str(problem), where="--for", next_step="write a duration, such as 90m or 2h"
-        ) from problem
+        raise errors.Usage(str(problem), where="--for", next_step="write a duration, such as 90m or 2h") from problem
     if seconds < 60:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "a lab must last at least a minute", where="--for", next_step="write a duration, such as 90m or 2h"
         )
     return now() + seconds

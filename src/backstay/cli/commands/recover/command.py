@@ -292,7 +292,7 @@ def _replace_data(conversation: Conversation, mode: NewData, source: SourceReque
     """Join a cluster or create one. For a distribution that does this itself, print its steps."""
     call, here, join = conversation.call, conversation.here, mode.join
     if join and source.text and not is_new(found):
-        raise errors.USAGE.error("--from and --join cannot be combined")
+        raise errors.Usage("--from and --join cannot be combined")
     distribution = mode.distribution or distribution_of(found)
     is_open = not (join or source.text or source.sources.at or mode.bootstrap.seen) and here.recovery.stopped() is None
     if is_open and (url := here.url_to_join(prints_steps=distribution is not None)) is not None:

@@ -28,7 +28,7 @@ SEVERAL = "this cluster has several controllers of k0s, and one of them cannot r
 
 
 def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, applies: bool, is_join: bool) -> bool:
-    """Whether backstay stops and starts the distribution itself. If it `applies` but cannot, raises `LAYOUT_UNSUPPORTED`.
+    """Whether backstay stops and starts the distribution itself. If it `applies` but cannot, raises `LayoutUnsupported`.
 
     Scripts for earlier releases expect the printed steps. So it does that unasked only for a person at a terminal.
     """
@@ -36,7 +36,7 @@ def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, a
         why_k0s_needs_steps(here.discover()) if distribution is Distribution.K0S else "it has its own restore commands"
     )
     if why and applies:
-        raise errors.LAYOUT_UNSUPPORTED.error(
+        raise errors.LayoutUnsupported(
             f"{distribution.title} cannot be stopped and started from here",
             why=why,
             next_step="leave out --apply: backstay then prepares the recovery, and prints the commands",
@@ -58,7 +58,7 @@ def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, a
 
 def needs_all_controllers(what: str, names: Sequence[str] = ()) -> errors.BackstayError:
     """The error for a way that needs the client ports of other controllers, which k0s opens only to their own hosts."""
-    return errors.LAYOUT_UNSUPPORTED.error(
+    return errors.LayoutUnsupported(
         what,
         next_step=advice(
             "run `{}` with all controllers; or, to get the commands of k0s, `sudo backstay recover --for k0s`",

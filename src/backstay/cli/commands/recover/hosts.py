@@ -63,9 +63,7 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
     options = parse_request(**given)
     wanted = SourceOptions(options.source.text, options.source.sources.at, options.source.rolls_forward)
     if wanted.text.rpartition(":")[2] == LIVE:
-        raise errors.USAGE.error(
-            f"--from live cannot be used with {way}", next_step="save a snapshot, and name that file"
-        )
+        raise errors.Usage(f"--from live cannot be used with {way}", next_step="save a snapshot, and name that file")
     if isinstance(where, Target) and not (wanted.text or wanted.at or options.answers.gone):
         with open_statefulset(where, call.environment) as statefulset:
             if statefulset.replicas and (pod := pod_to_replace(statefulset)):
@@ -77,7 +75,7 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
 
 def _refuse_rollback_of_replacement(options: RecoverRequest) -> None:
     if isinstance(options.mode, Rollback):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "a member whose data has ended with its pod has nothing to roll back to", next_step="leave out --rollback"
         )
 
@@ -162,7 +160,7 @@ def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
         return
     is_asked = not cluster_name and sys.stdin.isatty()
     if not is_asked or ask_for_name(call, f"give up the data of {', '.join(guarded)}", guarded[0]) not in names:
-        raise errors.CLUSTER_HEALTHY.error(
+        raise errors.ClusterHealthy(
             f"nothing was changed, because the plan gives up data that is served or has later writes, on {', '.join(guarded)}",
             next_step=f"to replace it anyway, add {fragment('--cluster-name {}', guarded[0])}",
         )

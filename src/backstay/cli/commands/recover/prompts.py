@@ -150,7 +150,7 @@ class Conversation:
     def show_open_recovery(self) -> None:
         """The dry run of --resume."""
         if (stopped := self.recovery.stopped()) is None:
-            raise errors.RECOVERY_ABSENT.error("this host has no recovery to resume")
+            raise errors.RecoveryAbsent("this host has no recovery to resume")
         show_plan(self.call, self.progress, {"id": stopped.id}, lambda: f"resume {texts.recovery_title(stopped.id)}")
 
     def watch(self) -> bool:
@@ -254,7 +254,7 @@ def show_report(call: Call, report: object, text: Callable[[], str], problem: st
 
 
 def confirm_unreadable(call: Call, unreadable: Sequence[str], *, skip: bool) -> None:
-    """Raise `START_PREVENTED` unless a person accepts the `unreadable` values. --yes does not: a running cluster would stop."""
+    """Raise `StartPrevented` unless a person accepts the `unreadable` values. --yes does not: a running cluster would stop."""
     if not unreadable or skip:
         return
     question = "The API server may not become ready with unreadable objects. Continue?"

@@ -91,7 +91,7 @@ def parse_request(
     sources: Sources,
     pki: str | None,
 ) -> RecoverRequest:
-    """Raises `USAGE` if the options do not fit together."""
+    """Raises `Usage` if the options do not fit together."""
     _refuse_empty({"--from": source, "SOURCE": argument, "--join": join, "--leave": leave_name})
     _refuse_contradictions({"--from": source, "SOURCE": argument})
     source = source or argument
@@ -161,7 +161,7 @@ def _distribution(name: str) -> Distribution:
         return Distribution(name)
     except ValueError as problem:
         known = ", ".join(distribution.value for distribution in Distribution)
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{name}` is not a supported Kubernetes distribution",
             where="--for",
             why=f"without --stand-by, the value of --for must be one of {known}",
@@ -171,7 +171,7 @@ def _distribution(name: str) -> Distribution:
 def _refuse_empty(given: dict[str, str | None]) -> None:
     """An empty value must not count as a missing option, because `recover` without options replaces the data."""
     if empty := next((name for name, value in given.items() if value == ""), ""):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"{empty} is empty", next_step="if a variable should contain its value, check that it is set"
         )
 
@@ -179,10 +179,10 @@ def _refuse_empty(given: dict[str, str | None]) -> None:
 def _refuse_contradictions(ways: dict[str, object]) -> None:
     wanted = [name for name, given in ways.items() if given]
     if len(wanted) > 1:
-        raise errors.USAGE.error(f"{' and '.join(wanted)} cannot be combined")
+        raise errors.Usage(f"{' and '.join(wanted)} cannot be combined")
 
 
 def _refuse_strays(way: str, is_given: object, options: dict[str, object]) -> None:
     stray = next((name for name, given in options.items() if given), None)
     if stray is not None and not is_given:
-        raise errors.USAGE.error(f"{stray} can only be used with {way}")
+        raise errors.Usage(f"{stray} can only be used with {way}")

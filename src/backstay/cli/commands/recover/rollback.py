@@ -33,7 +33,7 @@ def key_rows(notices: Sequence[str], unreadable: Sequence[str], *, has_restored_
 
 
 def confirm_rollback(call: Call, losses: Sequence[RollbackLoss], cluster_name: str) -> str:
-    """Ask once, and return the name of the member that the user has given. Raises `ROLLBACK_REFUSED` and `INTERRUPTED`."""
+    """Ask once, and return the name of the member that the user has given. Raises `RollbackRefused` and `Interrupted`."""
     if any(loss.needs_name for loss in losses) and not cluster_name and sys.stdin.isatty():
         question = f"To give up these writes, type the name of the member {greatest_loss(losses).member}"
         typed: str = click.prompt(question, default="", show_default=False, err=True)

@@ -145,13 +145,13 @@ def command(
     This changes no running etcd. For that, use `backstay recover`; for deleted objects, `backstay kube restore`.
     """
     if not target and not only_plan and companions is None:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--to is missing",
             why="--to names the file or directory for the restored data",
             next_step="add `--to restored.db` for a snapshot file, or `--to restored/` for a data directory",
         )
     if encryption_config is not None and not only_plan:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--encryption-config works only together with --plan",
             where="--encryption-config",
             next_step="leave out --encryption-config: a restore copies encrypted objects unchanged",
@@ -203,11 +203,11 @@ def command(
 
 
 def _refuse_repository_options(location: str, *, of_folder: bool, of_repository: bool) -> None:
-    """Raise `USAGE` for options that a file or a folder cannot follow."""
+    """Raise `Usage` for options that a file or a folder cannot follow."""
     is_directory = os.path.isdir(location)
     if of_repository or (of_folder and not is_directory):
         kind, options = ("a folder of snapshots", "") if is_directory else ("a file", "--at, --cluster, ")
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{location}` is {kind}, but {options}--companions and --plan need a repository",
             next_step="leave out these options; --dry-run shows the plan for a file",
         )

@@ -16,7 +16,7 @@ from backstay.text.values import size_text
 
 
 class CompanionsRestore:
-    """Restores the companions of one backup to one directory. Raises `COMPANIONS_MISSING`, `TARGET_EXISTS`."""
+    """Restores the companions of one backup to one directory. Raises `CompanionsMissing`, `TargetExists`."""
 
     def __init__(self, point: PointReader, directory: Path, access: Access) -> None:
         self._point, self._directory, self._access = point, directory, access

@@ -38,7 +38,7 @@ class DirectoryOptions:
     clear_alarms: bool
 
     def directory_options(self, target: str) -> DataDirOptions | None:
-        """The directories to create for `--to target`; None if `target` is a file. Raises `USAGE`, `MEMBERSHIP_INVALID`."""
+        """The directories to create for `--to target`; None if `target` is a file. Raises `Usage`, `MembershipInvalid`."""
         has_usual_name = (
             Path(target).name == f"{self.name or members.DEFAULT_NAME}.etcd"
         )  # etcd's default for --data-dir
@@ -46,7 +46,7 @@ class DirectoryOptions:
             self._refuse_any(target)
             return None
         if self.keep_revision and self.bump_revision:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "--keep-revision and --bump-revision cannot be used together",
                 next_step="leave out one of the two options",
             )
@@ -66,7 +66,7 @@ class DirectoryOptions:
             target_of_one = own_target(cluster, self.name, target, self.wal_dir, self.initial_advertise_peer_urls)
             return DataDirOptions(cluster, (target_of_one,), changes)
         if any(option is not None for option in (self.name, self.wal_dir, self.initial_advertise_peer_urls)):
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "--all-members cannot be used together with --name, --wal-dir or --initial-advertise-peer-urls",
                 next_step="to restore only one member, leave out --all-members; otherwise, leave out the other options",
             )
@@ -80,7 +80,7 @@ class DirectoryOptions:
             if (value := getattr(self, name)) is not None and value is not False
         ]
         if options:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"--to names a snapshot file, but these options work only for a data directory: {', '.join(options)}",
                 where=target,
                 next_step=f"to restore a data directory, write `{fragment('--to {}/', Path(target))}`; "

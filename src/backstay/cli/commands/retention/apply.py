@@ -40,7 +40,7 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
     """
     now, wanted = call.now(), wanted.strip().lower()
     if not _HASH.fullmatch(wanted):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{wanted}` is not the hash of a plan",
             where="--plan",
             why="--plan needs at least the first 8 characters of the hash, which has only 0-9 and a-",
@@ -50,13 +50,13 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
         access = with_entry_of(call.location, call.access)
         plan, policy_source = retention.plan(opened, access, call.reporting, now)
         if not plan.hash.startswith(wanted):
-            raise errors.RETENTION_CHANGED.error(
+            raise errors.RetentionChanged(
                 f"`{wanted}` is not the hash of the current plan",
                 where=call.location,
                 why=f"the current plan has the hash {plan.hash}",
             )
         if plan.refused:
-            raise errors.RETENTION_REFUSED.error(
+            raise errors.RetentionRefused(
                 "a safety check refused the plan, so nothing was marked for deletion",
                 where=call.location,
                 why="; ".join(f"{WHY_REFUSED[guard]} ({guard.value})" for guard in plan.refused),
@@ -76,11 +76,11 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
 
 
 def _require_one_policy(plan: Plan, configured: ConfiguredPolicy, now: datetime) -> None:
-    """Raise `RETENTION_REFUSED` if the plan drops backups that backstay.toml keeps: no sweep would delete them."""
+    """Raise `RetentionRefused` if the plan drops backups that backstay.toml keeps: no sweep would delete them."""
     own = (point for point in plan.decision.points if point.cluster == configured.cluster.name)
     reasons = decide(own, now, configured.policy).reasons
     if kept := [point.id for point in plan.decision.drop if reasons.get(point.id)]:
-        raise errors.RETENTION_REFUSED.error(
+        raise errors.RetentionRefused(
             f"nothing was marked for deletion, because the rules in backstay.toml keep {len(kept)} of the backups that this "
             "plan would delete",
             where=configured.policy_source,

@@ -76,11 +76,11 @@ class RetentionOptions:
         return plan, policy_source
 
     def check(self) -> None:
-        """Raise `USAGE` for an invalid policy, before opening anything."""
+        """Raise `Usage` for an invalid policy, before opening anything."""
         self._policy(DEFAULT)
 
     def _policy(self, base: Policy) -> Policy:
-        """`base`, with the values of the given options instead of its own. Raises `USAGE`."""
+        """`base`, with the values of the given options instead of its own. Raises `Usage`."""
         lengths = [spec for spec in self.keep if _LENGTH.fullmatch(spec)]
         whole = [parse_period(length, "--keep") for length in lengths]
         whole += [] if self.all_within is None else [parse_period(self.all_within, "--all-within")]
@@ -94,7 +94,7 @@ class RetentionOptions:
                 zone=base.zone if self.zone is None else read_zone(self.zone),
             )
         except ValueError as problem:
-            raise errors.USAGE.error("the retention rules are not valid", why=str(problem)) from problem
+            raise errors.Usage("the retention rules are not valid", why=str(problem)) from problem
 
     def _copied(
         self,
@@ -152,10 +152,10 @@ def _policy_options(
 
 
 def parse_period(text: str, where: str) -> timedelta:
-    """The length of time in `text`, such as `24h`, `7d` or `0`. Raises `USAGE`."""
+    """The length of time in `text`, such as `24h`, `7d` or `0`. Raises `Usage`."""
     try:
         return timedelta(0) if text == "0" else Period.parse(text).length
     except ValueError as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` is not a length of time such as 24h or 7d", where=where, why=str(problem)
         ) from problem

@@ -27,7 +27,7 @@ def retire(call: RepositoryCall, *, cluster: str) -> None:
     """
     now = call.now()
     if any(own.cluster.name == cluster for own in configured_policies(with_entry_of(call.location, call.access))):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"backstay.toml still promises backups of `{cluster}` in this repository",
             where=call.location,
             next_step="first remove the cluster from backstay.toml, or the repository from the cluster",
@@ -35,7 +35,7 @@ def retire(call: RepositoryCall, *, cluster: str) -> None:
     with call.opened() as opened:
         names = sorted({point.cluster for point in read_catalogue(opened).require_sound().points})
         if cluster not in names:
-            raise errors.POINT_NOT_FOUND.error(
+            raise errors.PointNotFound(
                 f"the repository has no backup of a cluster called `{cluster}`",
                 where=call.location,
                 next_step=f"give one of these names to --cluster: {', '.join(names)}"

@@ -46,9 +46,9 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
     The exit status is 3 if a copy could not be changed.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
-        raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
+        raise errors.Usage(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
     if bool(points) == everything:
-        raise errors.USAGE.error("give either the ids of the backups to keep, or --all")
+        raise errors.Usage("give either the ids of the backups to keep, or --all")
     copies = call.all_copies()
     chosen = _choose(copies, points, call.now())
     places = list(dict.fromkeys(name for backup in chosen for name in backup.places))
@@ -68,7 +68,7 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
-    """The marked copies of the backups that `words` name, or of all backups. Raises `POINT_NOT_EXPIRED`."""
+    """The marked copies of the backups that `words` name, or of all backups. Raises `PointNotExpired`."""
     backups = copies.backups
     recallable = copies.run(lambda place: place.recallable())
 
@@ -82,7 +82,7 @@ def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Back
         found = marked(named_backups(backups, word, now))
         if not found:
             where = ", ".join(map(copies.location_of, recallable))
-            unmarked = errors.POINT_NOT_EXPIRED.error(f"the backup {word} is not marked for deletion", where=where)
+            unmarked = errors.PointNotExpired(f"the backup {word} is not marked for deletion", where=where)
             raise next(iter(copies.failures.values()), unmarked)
         chosen |= {backup.first.id: backup for backup in found}
     return list(chosen.values())

@@ -160,7 +160,7 @@ def command(
 
 def _gateway(address: str, environment: Mapping[str, str]) -> str:
     if "@" in address:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "the address of the Pushgateway on the command line contains a user name or password",
             where="--push-to",
             why="by default, every user of this host can read the command lines of running programs",

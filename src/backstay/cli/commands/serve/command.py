@@ -41,7 +41,7 @@ lazy from backstay.store.durable import check_store
 
 LARGEST_FILE = 4 << 20
 _LISTEN = "listen-client-urls"
-_DAMAGE = (errors.FORMAT_INVALID, errors.LOG_INVALID, errors.DIRECTORY_INCONSISTENT)
+_DAMAGE = (errors.FormatInvalid, errors.LogInvalid, errors.DirectoryInconsistent)
 
 _log = logging.getLogger(__name__)
 
@@ -142,7 +142,7 @@ def command(
         ("--adopt-log", adopt_log),
     ):
         if given_too and source is None:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"{flag} works only together with --from",
                 where=flag,
                 next_step=f"add --from with a backup, or remove {flag}",
@@ -173,7 +173,7 @@ def command(
         try:
             _serve(resolved, backup, encryption, greeting)
         except errors.BackstayError as problem:
-            if backup is None and problem.kind in _DAMAGE:
+            if backup is None and isinstance(problem, _DAMAGE):
                 problem.next_step = advice(
                     "if this store has backups, run `backstay recover`. Otherwise, {}", problem.next_step
                 )
@@ -232,12 +232,10 @@ def _read_file(path: str) -> bytes:
         with Path(path).open("rb") as file:
             content = file.read(LARGEST_FILE + 1)
     except OSError as problem:
-        kind = errors.SOURCE_NOT_FOUND if isinstance(problem, FileNotFoundError) else errors.SOURCE_UNREADABLE
+        kind = errors.SourceNotFound if isinstance(problem, FileNotFoundError) else errors.SourceUnreadable
         why = problem.strerror or str(problem)
         step = "specify a YAML file with etcd's settings that this user can read, or leave out --config-file"
-        raise kind.error(f"the --config-file `{path}` cannot be read", where=path, why=why, next_step=step) from problem
+        raise kind(f"the --config-file `{path}` cannot be read", where=path, why=why, next_step=step) from problem
     if len(content) > LARGEST_FILE:
-        raise errors.SETTING_INVALID.error(
-            f"the --config-file `{path}` is larger than {LARGEST_FILE >> 20} MiB", where=path
-        )
+        raise errors.SettingInvalid(f"the --config-file `{path}` is larger than {LARGEST_FILE >> 20} MiB", where=path)
     return content

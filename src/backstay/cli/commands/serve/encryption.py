@@ -28,9 +28,9 @@ class StoreEncryption:
 
     @classmethod
     def given(cls, file: Path | None, given_up: tuple[str, ...]) -> StoreEncryption | None:
-        """The options of the command; None if no file is given. Raises `USAGE` for --without-key alone."""
+        """The options of the command; None if no file is given. Raises `Usage` for --without-key alone."""
         if file is None and given_up:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 "--without-key works only together with --encryption-config",
                 where="--without-key",
                 next_step="add --encryption-config with a file that has the key to use from now on. The key that you name in "
@@ -48,7 +48,7 @@ class StoreEncryption:
         return StoreOptions(sealing=read_store_keys(self.file), given_up=self.given_up)
 
     async def change_keys(self, server: OpenedServer) -> None:
-        """Read the file again, and make a running server use it. Raises `STORE_KEY_MISSING` and the errors of `read_store_keys`."""
+        """Read the file again, and make a running server use it. Raises `StoreKeyMissing` and the errors of `read_store_keys`."""
         # On another thread, because a KMS plugin may take seconds to answer.
         server.change_keys(await asyncio.to_thread(read_store_keys, self.file))
 

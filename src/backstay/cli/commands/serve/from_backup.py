@@ -72,7 +72,7 @@ class ServedBackup:
             if needs_choice(source):
                 source = chosen_snapshot(source, unpacking, beside_log, at=self.at, cluster=self.cluster)
             elif self.at or self.cluster:
-                raise errors.USAGE.error(
+                raise errors.Usage(
                     f"--at and --cluster work only with a repository, and `{self.source}` is not a repository",
                     where=self.source,
                     next_step="remove --at and --cluster; to serve an older state of a file, add --at-revision N",
@@ -81,7 +81,7 @@ class ServedBackup:
                 return open_backup(settings, path, self.at_revision, unpacking=unpacking, keys=keys)
         location, at, access = found
         if at and self.at:
-            raise errors.USAGE.error(
+            raise errors.Usage(
                 f"you named two backups: `{at}` after the @, and `{self.at}` with --at",
                 where="--at",
                 next_step="remove one of the two",

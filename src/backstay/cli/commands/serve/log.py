@@ -85,7 +85,7 @@ def http2_debugging(environment: Mapping[str, str]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def logging_to(settings: LogSettings) -> Iterator[None]:
-    """Log everything of this process according to `settings`, until the `with` block ends. Raises `TARGET_UNWRITABLE`."""
+    """Log everything of this process according to `settings`, until the `with` block ends. Raises `TargetUnwritable`."""
     handlers = [_handler(output) for output in settings.outputs]
     root, own = logging.getLogger(), logging.getLogger("backstay")
     level = _LEVELS[settings.level]
@@ -111,7 +111,7 @@ def _handler(output: str) -> logging.Handler:
     try:
         return logging.FileHandler(output, encoding="utf-8")
     except OSError as problem:
-        raise errors.TARGET_UNWRITABLE.error(
+        raise errors.TargetUnwritable(
             f"cannot write the log file `{output}`", where="--log-outputs", why=problem.strerror or str(problem)
         ) from problem
 

@@ -9,10 +9,10 @@ from backstay.runtime import machine
 
 
 def private_url() -> str:
-    """Return the URL of a socket in this user's private directory. Raises `LISTENING_FAILED`."""
+    """Return the URL of a socket in this user's private directory. Raises `ListeningFailed`."""
     directory = private_directory(creates=True)
     if directory is None:
-        raise errors.LISTENING_FAILED.error(
+        raise errors.ListeningFailed(
             "cannot create a private directory for the server's socket",
             where=str(machine.shared_memory()),
             next_step="specify a socket with --listen-client-urls unix:///PATH",

@@ -50,7 +50,7 @@ class Served(Protocol):
         ...
 
     async def start(self) -> None:
-        """Begin to listen. Raises `LISTENING_FAILED` and `SERVER_CERTIFICATE_UNUSABLE`."""
+        """Begin to listen. Raises `ListeningFailed` and `ServerCertificateUnusable`."""
         ...
 
     async def wait(self) -> None:
@@ -62,7 +62,7 @@ class Served(Protocol):
         ...
 
     def reload_certificates(self) -> None:
-        """Read certificates again. Raises `SERVER_CERTIFICATE_UNUSABLE`."""
+        """Read certificates again. Raises `ServerCertificateUnusable`."""
         ...
 
 

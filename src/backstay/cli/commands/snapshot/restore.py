@@ -137,19 +137,19 @@ def command(
     For a backup in a repository, use `backstay restore`; to restart a control plane on it, `backstay recover`.
     """
     if mark_compacted != bool(bump_revision):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--bump-revision and --mark-compacted must be used together",
             why='etcdutl has the same rule, and reports it as "--mark-compacted required if --revision-bump > 0"',
             next_step="specify both options, or neither",
         )
     if keep_revision and bump_revision:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--keep-revision cannot be combined with --bump-revision", next_step="specify only one of the two options"
         )
     if all_members is not None and any(
         option is not None for option in (name, data_dir, wal_dir, initial_advertise_peer_urls)
     ):
-        raise errors.USAGE.error(
+        raise errors.Usage(
             "--all-members cannot be combined with --name, --data-dir, --wal-dir or --initial-advertise-peer-urls",
             next_step="specify the names and URLs of all members with --initial-cluster, and omit the other options",
         )

@@ -182,7 +182,7 @@ def _share(text: str) -> float:
     try:
         return share(text)
     except Wrong as problem:
-        raise errors.USAGE.error(
+        raise errors.Usage(
             f"`{text}` is not a percentage from 1% to 100%", where="--max-key-loss", next_step="write it as in 80%"
         ) from problem
 

@@ -66,7 +66,7 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
         lines = [str(finding) for finding in damage[:_SHOWN]]
         if len(damage) > _SHOWN:
             lines.append(f"... and {len(damage) - _SHOWN} more")
-        raise errors.SNAPSHOT_INVALID.error(
+        raise errors.SnapshotInvalid(
             f"snapshot file integrity check failed. {len(damage)} errors found.",
             where=shown(file),
             why="\n".join(lines),
