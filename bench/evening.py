@@ -18,8 +18,8 @@ from backstay.cli.app import run
 from backstay.config.parser import load
 from backstay.etcd import Client, ConnectionOptions
 from backstay.history import fingerprint
-from backstay.resolve.deletions import note_deletions
-from backstay.resolve.recent_changes import save_recent_changes
+from backstay.jobs.backup.deletions import note_deletions
+from backstay.jobs.backup.recent_changes import save_recent_changes
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from bench import surroundings

@@ -20,8 +20,8 @@ from backstay.blobs.local import LocalStore
 from backstay.cli.commands.config import add as config_add
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
+from backstay.jobs.switch import steps as repository_switch
 from backstay.repository.notes.forwarding import put_forwarding
-from backstay.resolve import repository_switch
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from tests.support.backups.timer_hosts import Said

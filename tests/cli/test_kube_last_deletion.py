@@ -16,7 +16,7 @@ from backstay.blobs.local import LocalStore
 from backstay.cli.app import run
 from backstay.durable import LocalDisk
 from backstay.etcd import Client, ConnectionOptions
-from backstay.undelete import repository_search
+from backstay.jobs.undelete import repository_search
 from tests.support.backups.followed_cluster import BatchWriter
 from tests.support.backups.sample_repository import Cluster, SampleRepository
 from tests.support.commands.repository_cli import forget_daily_keys

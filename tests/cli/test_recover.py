@@ -84,7 +84,7 @@ def test_a_change_while_facts_are_gathered_invalidates_the_plan(
         looked.append(SystemClock().now())
         return gather_facts(*arguments)
 
-    monkeypatch.setattr("backstay.resolve.recovery.host.gather_facts", gather)
+    monkeypatch.setattr("backstay.jobs.recovery.host.gather_facts", gather)
     assert recover(node.root, "--from", snapshot, "--dry-run", "-o", "json") == 0
     assert datetime.fromisoformat(json.loads(capsys.readouterr().out)["began"]) <= looked[0]
 

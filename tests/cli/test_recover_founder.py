@@ -22,7 +22,7 @@ pytestmark = pytest.mark.slow
 def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hosts:
     """Three hosts with the same data. Nothing runs there; an etcd that is started answers at once."""
     monkeypatch.setattr(verify, "wait_until_serving", lambda work: None)
-    monkeypatch.setattr("backstay.resolve.recovery.host.RecoveryHost.next_verdict", lambda here: Healthy())
+    monkeypatch.setattr("backstay.jobs.recovery.host.RecoveryHost.next_verdict", lambda here: Healthy())
     monkeypatch.setattr(verify, "compare", lambda options, prediction, clock, with_hash: RecoveryProof((), ()))
     monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0, certificate=None: 200)
     monkeypatch.setattr(control_plane, "SETTLED_SECONDS", 0.0)

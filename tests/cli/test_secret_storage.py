@@ -11,8 +11,8 @@ import pytest
 from backstay.backups.agent.alert_references import resolve_receivers
 from backstay.backups.companions.collect import collect
 from backstay.host import systemd
-from backstay.resolve.alert_files import plan_alert_files
-from backstay.resolve.unit_variables import VariablesFile
+from backstay.jobs.deploy.alert_files import plan_alert_files
+from backstay.jobs.deploy.unit_variables import VariablesFile
 from backstay.telemetry import SilentReporter
 from tests.support.backups.fresh_setup import FreshSetup, fresh_setup
 from tests.support.hosts.unit_runner import UnitRunner

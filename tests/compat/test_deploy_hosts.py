@@ -8,11 +8,11 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.config.parser import load
+from backstay.jobs.deploy.unit_variables import VariablesFile
 from backstay.remote.hosts import connect
 from backstay.remote.recovery.new_backups import start_new_backups
 from backstay.remote.ssh import Caller
 from backstay.resolve.kits import read_kit_file
-from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentReporter
 from backstay.testing import Etcd

@@ -20,7 +20,7 @@ from backstay.durable import LocalDisk
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.messages.results import AlarmType
 from backstay.host import LocalHost
-from backstay.resolve.recent_changes import save_before_compaction
+from backstay.jobs.backup.recent_changes import save_before_compaction
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from backstay.telemetry import SilentReporter

@@ -190,7 +190,7 @@ def test_an_endpoint_that_leads_elsewhere_gives_exit_status_3(
     host: ProtectedHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     access = ClientAccess(unrouted="https://api.example:6443", redirects=("redirect api.example:6443",))
-    monkeypatch.setattr("backstay.resolve.recovery.host.check_client_access", lambda *_: access)
+    monkeypatch.setattr("backstay.jobs.recovery.host.check_client_access", lambda *_: access)
     assert host.run("recover", "--yes") == ExitStatus.WARNINGS, host.err
     assert "redirect api.example:6443" in host.out
 

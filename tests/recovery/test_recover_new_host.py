@@ -154,7 +154,7 @@ def write_admin_conf(plane: ControlPlane, port: int) -> None:
 def test_a_new_machine_is_not_ok_until_kubectl_works_and_backups_run(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("backstay.resolve.recovery.host.BALANCER_SECONDS", 0.0)
+    monkeypatch.setattr("backstay.jobs.recovery.host.BALANCER_SECONDS", 0.0)
     with ControlPlane(tmp_path / "host", newest_peer) as plane:
         (dead_balancer,) = free_ports(1)
         write_admin_conf(plane, dead_balancer)

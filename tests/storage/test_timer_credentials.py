@@ -8,7 +8,7 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.host import systemd
-from backstay.resolve.unit_variables import VariablesFile
+from backstay.jobs.deploy.unit_variables import VariablesFile
 from backstay.testing import Etcd
 from tests.support.harness import peers
 from tests.support.hosts.unit_runner import UnitRunner

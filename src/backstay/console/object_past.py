@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from backstay.console.request_context import Moment, Visit
 from backstay.console.site import FRESH_SECONDS
+from backstay.jobs.undelete.object_history import KeptVersion
 from backstay.kube.objects import Objects
 from backstay.kube.objects.revision_times import Moments, moments_around
-from backstay.undelete.object_history import KeptVersion
 
 
 class ObjectPast(NamedTuple):

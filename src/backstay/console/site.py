@@ -18,6 +18,9 @@ from backstay.backups.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup, read_backups
 from backstay.console.responses import Options
 from backstay.history.last_backups import all_last_backups
+from backstay.jobs.undelete.copy_search import Copy, copies_of, search_copies
+from backstay.jobs.undelete.object_history import FindKeys, ObjectHistory, read_object_history
+from backstay.jobs.undelete.repository_search import state_search
 from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
 from backstay.kube.finalizers import is_gone
 from backstay.kube.history.accidents import Accident
@@ -34,11 +37,11 @@ from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import resolve
 from backstay.resolve.copy_choice import CopyChoice
 from backstay.resolve.default_repository import names_id
+from backstay.resolve.login import configured_connection
 from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.point_in_time import opened_objects
 from backstay.resolve.quota import quota_of
 from backstay.resolve.recent_history import RecentHistory
-from backstay.resolve.recovery.login import configured_connection
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.retention_policy import with_entry_of
 from backstay.resolve.sources import Sources, find_repository
@@ -47,9 +50,6 @@ from backstay.sources.live_members import MemberHealth, members_of
 from backstay.sources.repository.saved_state import Omission, SavedState
 from backstay.telemetry import SilentReporter
 from backstay.text.values import Revision
-from backstay.undelete.copy_search import Copy, copies_of, search_copies
-from backstay.undelete.object_history import FindKeys, ObjectHistory, read_object_history
-from backstay.undelete.repository_search import state_search
 
 FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0

@@ -45,15 +45,15 @@ from backstay.daemon.options import RunOptions, RunResult
 from backstay.daemon.verdict import RunVerdict
 from backstay.durable.room import MOVE_SCRATCH
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.jobs.backup.deletions import look_at_etcd
+from backstay.jobs.backup.destinations import ConfiguredCopy
+from backstay.jobs.backup.etcd_answer import EtcdAnswer, ask_etcd
+from backstay.jobs.backup.running_history import has_other_history
 from backstay.policy.schedule import Why
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, password_required
-from backstay.resolve.deletions import look_at_etcd
-from backstay.resolve.destinations import ConfiguredCopy
-from backstay.resolve.etcd_answer import EtcdAnswer, ask_etcd
+from backstay.resolve.login import configured_connection
 from backstay.resolve.manual_etcd import configuration_in_use, remember_start
-from backstay.resolve.recovery.login import configured_connection
-from backstay.resolve.running_history import has_other_history
 from backstay.runtime.workers import ThreadedWorkers, outcome
 from backstay.snapshot.save.majority import with_majority_first
 from backstay.telemetry import Reporter, SilentReporter

@@ -19,7 +19,7 @@ from backstay.backups.archive.service import ArchiveJob, keep_archive
 from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports, resent_text
 from backstay.errors.known_values import with_known_values
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.resolve.destinations import ConfiguredCopy
+from backstay.jobs.backup.destinations import ConfiguredCopy
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.runtime.workers import unexpected

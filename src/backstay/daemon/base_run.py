@@ -39,9 +39,9 @@ from backstay.daemon.signing_keys import signing_keys
 from backstay.durable import LocalDisk
 from backstay.durable.scratch import scratch_place, temporary_directory
 from backstay.errors import ExitStatus
-from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to
+from backstay.jobs.backup.destinations import ConfiguredCopy, Wiring, promised_to
+from backstay.jobs.backup.host_cleanup import clean_host
 from backstay.resolve.etcd_program import etcd_for_drills
-from backstay.resolve.host_cleanup import clean_host
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime.clock import SystemClock

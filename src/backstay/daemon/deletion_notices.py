@@ -18,8 +18,8 @@ from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.errors.known_values import typed_in
 from backstay.history.events import find_events
+from backstay.jobs.backup.deletions import listed_in
 from backstay.policy.retention.policy import DAY
-from backstay.resolve.deletions import listed_in
 from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.repositories import Access
 from backstay.text.plural import counted

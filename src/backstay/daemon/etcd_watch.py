@@ -24,7 +24,7 @@ from backstay.durable.notes import write_note
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding, catalogue
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.resolve.etcd_answer import EtcdAnswer
+from backstay.jobs.backup.etcd_answer import EtcdAnswer
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import ThreadedWorkers

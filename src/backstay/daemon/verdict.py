@@ -36,9 +36,9 @@ from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.durable import LocalDisk
 from backstay.errors.findings import route_of
-from backstay.resolve.destinations import Wiring, recorded_promise
-from backstay.resolve.etcd_answer import EtcdAnswer
-from backstay.resolve.status.configured import cluster_status, kept_changes, problems_of_host
+from backstay.jobs.backup.destinations import Wiring, recorded_promise
+from backstay.jobs.backup.etcd_answer import EtcdAnswer
+from backstay.jobs.status.configured import cluster_status, kept_changes, problems_of_host
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
 

@@ -32,6 +32,17 @@ from backstay.durable.atomic_write import make_parents
 from backstay.etcd.client import Client
 from backstay.formats.break_kind import BreakKind
 from backstay.host import systemd
+from backstay.jobs.deploy.alert_files import (
+    plan_alert_files,
+    referenced_values,
+    replace_receivers,
+    require_resolved,
+    with_known_values,
+)
+from backstay.jobs.deploy.deployments import deployment_from
+from backstay.jobs.deploy.own_connection import missing_files, own_connection
+from backstay.jobs.deploy.unit_variables import VariablesFile
+from backstay.jobs.switch.configuration import adopt_copy
 from backstay.remote.hosts import Hosts
 from backstay.remote.session import Session
 from backstay.remote.ssh import RemoteHost
@@ -42,22 +53,11 @@ from backstay.repository.repository import Repository, open_repository
 from backstay.repository.retention.break_holds import put_break_hold
 from backstay.repository.trust.documents import require_label
 from backstay.repository.trust.update import put_trust
-from backstay.resolve.alert_files import (
-    plan_alert_files,
-    referenced_values,
-    replace_receivers,
-    require_resolved,
-    with_known_values,
-)
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import resolve
-from backstay.resolve.deployments import deployment_from
-from backstay.resolve.own_connection import missing_files, own_connection
 from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
-from backstay.resolve.repository_move import adopt_copy
 from backstay.resolve.repository_names import connection_to, named_cluster
 from backstay.resolve.secret_directory import prepare_secret_directory, secret_directory
-from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime import file_status, machine
 from backstay.runtime.child_processes import program_of
 from backstay.runtime.machine import SYSTEM_CONFIGURATION

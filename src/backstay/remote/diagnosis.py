@@ -41,6 +41,7 @@ from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest, suggests
 from backstay.host.discovery import discover
+from backstay.jobs.recovery.doctor_search import search_for
 from backstay.recover import journal
 from backstay.recover.bootstrap.survivors import read_raft_log
 from backstay.recover.host.eligibility import external_etcd
@@ -53,7 +54,6 @@ from backstay.remote.links import with_blocked_links
 from backstay.remote.login import Login
 from backstay.remote.recovery.journal import last_progress, unfinished_work
 from backstay.remote.session import Session
-from backstay.resolve.recovery.doctor_search import search_for
 from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.text.values import hex_id

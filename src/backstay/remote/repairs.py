@@ -9,12 +9,12 @@ from pathlib import Path
 
 from backstay.doctor.checks import ALL
 from backstay.doctor.repairs.executor import Executor, Plan, RepairResult
+from backstay.jobs.recovery.doctor_search import search_for
+from backstay.jobs.recovery.repair import DoctorJob
 from backstay.remote.hosts import Hosts
 from backstay.remote.lock import lock_host
 from backstay.remote.login import Login
 from backstay.remote.session import Session
-from backstay.resolve.recovery.doctor_search import search_for
-from backstay.resolve.recovery.repair import DoctorJob
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

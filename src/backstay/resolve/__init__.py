@@ -9,11 +9,9 @@ the terminal: notes go to a `Reporter`, and callers pass functions for questions
     identities        the identities for encrypted backups
     repository_names  the names that backstay.toml gives to repositories and clusters
     repositories      a repository with its identities, compared with the last state that this host remembers
-    destinations      the copies of a cluster of backstay.toml
     sources           anything with keys: a file, a data directory, a running etcd, a backup in a repository
     buckets           a snapshot that another program has put into a bucket
     servers           a server of a store, or of a backup
 
-The other modules serve these, or connect them with a single command. Two packages build on all this: `recovery` prepares `doctor`
-and `recover`, and `status` collects what is reported about backups.
+The other modules support these. The work of a command belongs in `jobs`.
 """

@@ -41,7 +41,7 @@ from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter, SilentReporter
 lazy from backstay.backups.all_copies.plain_place import PlainPlace
-lazy from backstay.resolve.destinations import opened_plain_destination, plain_retention, promised_to
+lazy from backstay.jobs.backup.destinations import opened_plain_destination, plain_retention, promised_to
 
 _PATIENCE_SECONDS = 120.0
 """How long a further place may take to list its backups. A share that hangs must not hide the other places."""

@@ -20,7 +20,7 @@ from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.kube.safe_access import text
 from backstay.resolve.clusters import host_root, listens, reach
 from backstay.resolve.legacy_history import legacy_files, modification_time, with_legacy_key
-from backstay.resolve.recovery.login import configured_connection
+from backstay.resolve.login import configured_connection
 from backstay.resolve.repository_names import configured_cluster
 from backstay.resolve.retention_policy import with_entry_of
 from backstay.resolve.sources import Sources, find_repository

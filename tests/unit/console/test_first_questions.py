@@ -19,10 +19,10 @@ from backstay.console.request_context import Moment
 from backstay.console.responses import Options
 from backstay.console.site import datasets_of
 from backstay.console.text_format import ago, exact
+from backstay.jobs.status.repository import unconfigured_copy
 from backstay.kube.objects.revision_times import Moments
 from backstay.policy.three_two_one import CopyStorage
 from backstay.resolve.repositories import Access
-from backstay.resolve.status.repository import unconfigured_copy
 from tests.support.backups.copy_states import sample_state
 from tests.support.backups.sample_repository import Cluster, SampleRepository
 from tests.support.console.console_pages import follow, text_of

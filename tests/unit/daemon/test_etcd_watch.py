@@ -9,7 +9,7 @@ import pytest
 from backstay.backups.agent.problems import Trouble
 from backstay.daemon.etcd_watch import interval_of_looks, with_answer
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.resolve.etcd_answer import EtcdAnswer, _ask_endpoint
+from backstay.jobs.backup.etcd_answer import EtcdAnswer, _ask_endpoint
 from backstay.snapshot.hash_history import HashHistory
 
 COMPACTION_SECONDS = 300

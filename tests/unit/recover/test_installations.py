@@ -12,10 +12,10 @@ from backstay.config.parser import load
 from backstay.durable import LocalDisk
 from backstay.host import LocalHost
 from backstay.host.discovery import discover
+from backstay.jobs.recovery.own_backups import possible_clusters
 from backstay.recover import RecoverOptions, gather_host, journal
 from backstay.recover.earlier_recoveries import earlier_recoveries
 from backstay.recover.lock import exclusive
-from backstay.resolve.recovery.own_backups import possible_clusters
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from tests.support.harness.peers import Peer

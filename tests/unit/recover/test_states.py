@@ -312,7 +312,7 @@ def test_a_rollback_of_an_old_recovery_needs_the_name(
     node: ControlPlane, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The plan shows the date in any case. The last write is that of the files, because etcd does not run."""
-    monkeypatch.setattr("backstay.resolve.recovery.host._OLD_STATE_SECONDS", 0)
+    monkeypatch.setattr("backstay.jobs.recovery.host._OLD_STATE_SECONDS", 0)
     host = LocalHost(node.root)
     before, plan = files(node.root), plan_on(host, RecoverOptions(tmp_path / "etcd.db"))
     recovery_on(host).begin(plan)

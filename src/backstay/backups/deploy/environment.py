@@ -1,6 +1,6 @@
 """The variables that a unit needs but systemd does not pass on: keys of object stores, passwords, and the address of a proxy.
 
-`resolve.unit_variables` copies them from the shell of the user into the `EnvironmentFile=` of the units.
+`jobs.deploy.unit_variables` copies them from the shell of the user into the `EnvironmentFile=` of the units.
 """
 
 import os

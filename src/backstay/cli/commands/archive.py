@@ -24,17 +24,17 @@ from backstay.cli.output.tables import pairs
 from backstay.config.model import Cluster
 from backstay.config.parser import load
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.jobs.backup.manual_backup import BackupRequest, ManualBackup
 from backstay.resolve.clusters import reach
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.manual_backup import BackupRequest, ManualBackup
-from backstay.resolve.recovery.login import configured_connection
+from backstay.resolve.login import configured_connection
 from backstay.resolve.repository_names import named_cluster
 from backstay.telemetry import SilentProgress
 from backstay.text.values import size_text
 lazy from backstay.daemon.alerts import archive_alarm
 lazy from backstay.daemon.archive_threads import Archives
 lazy from backstay.daemon.signing_keys import signing_keys
-lazy from backstay.resolve.destinations import Wiring, promised_to
+lazy from backstay.jobs.backup.destinations import Wiring, promised_to
 
 
 @repository_command(

@@ -29,12 +29,12 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, arguments, suggest
 from backstay.history.holds import HISTORY_BREAK
+from backstay.jobs.backup.manual_backup import BackupRequest, ManualBackup, scheduled_cluster
 from backstay.repository.notes.tags import require_tag
 from backstay.repository.retention.holds import LONGEST_REASON
 from backstay.resolve.breaks import warn_of, warn_of_breaks
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.default_repository import configured_repositories
-from backstay.resolve.manual_backup import BackupRequest, ManualBackup, scheduled_cluster
 from backstay.resolve.repository_names import look_up
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.sources import LIVE

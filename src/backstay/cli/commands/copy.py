@@ -23,14 +23,14 @@ from backstay.config.model import Configuration
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, Command, suggest
+from backstay.jobs.switch.configuration import Move, plan_move
+from backstay.jobs.switch.steps import Switch, SwitchReport
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository, open_repository
 from backstay.resolve.lost_repository import refuse_shared_id
 from backstay.resolve.repositories import Access, full_location, opened_destination, opened_repository, opened_store
-from backstay.resolve.repository_move import Move, plan_move
 from backstay.resolve.repository_names import Named, look_up
-from backstay.resolve.repository_switch import Switch, SwitchReport
 from backstay.resolve.storage_credentials import SOURCE, TARGET, access_to_side
 from backstay.text.plural import counted, enumerated
 from backstay.text.values import size_text

@@ -14,9 +14,9 @@ from backstay.defragment.offline import database_of, defragment_directory
 from backstay.defragment.online import Defragmented, plan_round, run_round
 from backstay.defragment.plan import Round, Turn
 from backstay.durable import LocalDisk
+from backstay.jobs.backup.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
 from backstay.text.values import size_text
 
 

@@ -31,12 +31,12 @@ from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.findings import catalogue
 from backstay.host import LocalHost
+from backstay.jobs.recovery.doctor_search import host_to_examine, search_for
+from backstay.jobs.recovery.repair import DoctorJob
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.recover.lock import refuse_other_administrator
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.recovery.doctor_search import host_to_examine, search_for
-from backstay.resolve.recovery.repair import DoctorJob
 from backstay.runtime.machine import SYSTEM_STATE
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress

@@ -39,8 +39,8 @@ from backstay.text.plural import enumerated
 lazy from backstay.backups.agent.status import ClusterStatus
 lazy from backstay.cli.output.repository_status import repository_statuses
 lazy from backstay.config.parser import load
-lazy from backstay.resolve.accepted_loss import choose_event, give_up, note_for_other_places, remember_on_host
-lazy from backstay.resolve.status.configured import configured_statuses
+lazy from backstay.jobs.backup.accepted_loss import choose_event, give_up, note_for_other_places, remember_on_host
+lazy from backstay.jobs.status.configured import configured_statuses
 
 
 def _hold_plain(hold: Hold, now: datetime) -> dict[str, Plain]:

@@ -21,10 +21,10 @@ from backstay.crypto.key_slots import identity_of
 from backstay.durable import LocalDisk, write_durable
 from backstay.durable.git_trees import require_outside_git
 from backstay.errors.suggest import OWN, advice, suggest
-from backstay.resolve.configured_keys import public_keys, setup_keys
+from backstay.jobs.setup.configured_keys import public_keys, setup_keys
+from backstay.jobs.setup.new_repository import identity_text, make_repository, remember_key_files
 from backstay.resolve.key_files import is_lasting
 from backstay.resolve.kits import read_kit_file
-from backstay.resolve.new_repository import identity_text, make_repository, remember_key_files
 from backstay.resolve.secret_directory import secret_directories
 from backstay.runtime import file_status
 

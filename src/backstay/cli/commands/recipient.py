@@ -26,13 +26,13 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, advice, suggest
+from backstay.jobs.setup.key_replacement import settings_with
 from backstay.repository import object_names
 from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
 from backstay.repository.repository import Repository, require_recipients
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.repository.trust.rewrap import Rewrapped, RewrapPlan, note_slot_hashes, plan_rewrap, rewrap, slot_names
 from backstay.repository.trust.update import put_trust
-from backstay.resolve.key_replacement import settings_with
 from backstay.resolve.kits import KitFile
 from backstay.text.plural import counted
 

@@ -18,8 +18,8 @@ from backstay.config.search_path import NAME
 from backstay.durable.git_trees import require_outside_git
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
+from backstay.jobs.setup.key_replacement import NewKey, ReplacementPlan, plan_replacement, replace_in_all, settings_with
 from backstay.repository.trust.key_replacement import Replaced
-from backstay.resolve.key_replacement import NewKey, ReplacementPlan, plan_replacement, replace_in_all, settings_with
 from backstay.resolve.kits import NEW_KEYS, Kits
 from backstay.resolve.secret_directory import prepare_secret_directory, secret_directory
 from backstay.runtime import file_status

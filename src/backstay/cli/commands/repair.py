@@ -13,14 +13,14 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import bullets
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import advice
+from backstay.jobs.backup.manual_backup import BackupRequest
+from backstay.jobs.repair.plan import PlannedRepair, planned_repair
+from backstay.jobs.repair.steps import Repair, RepairResult
 from backstay.repository import object_names
 from backstay.repository.lineage.manifest import Manifest, require_cluster
 from backstay.repository.retention.holds import read_holds
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.manual_backup import BackupRequest
-from backstay.resolve.repair_steps import Repair, RepairResult
 from backstay.resolve.repository_names import look_up
-from backstay.resolve.repository_repair import PlannedRepair, planned_repair
 from backstay.text.escapes import escaped
 
 

@@ -7,8 +7,8 @@ from backstay.cli.options.repository import RepositoryCall
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
+from backstay.jobs.repair.format_upgrade import FormatUpgrade, plan_upgrade, upgrade_format
 from backstay.repository.trust.update import require_root
-from backstay.resolve.format_upgrade import FormatUpgrade, plan_upgrade, upgrade_format
 from backstay.resolve.kits import read_kit_file
 
 

@@ -18,9 +18,9 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.report import report_text
 from backstay.cli.output.times import time_plain
 from backstay.durable import LocalDisk, write_durable
+from backstay.jobs.status.reports import ReportPeriod, configured_reports, repository_reports
 from backstay.policy.retention.periods import Period
 from backstay.repository.record.entries import Entry, Promise
-from backstay.resolve.status.reports import ReportPeriod, configured_reports, repository_reports
 lazy from backstay.console.report_page import report_page
 
 

@@ -17,6 +17,8 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
 from backstay.errors.suggest import advice
 from backstay.etcd.client import Client
+from backstay.jobs.undelete.key_choice import KeyChoice, has_choice
+from backstay.jobs.undelete.key_search import WantedKeys
 from backstay.resolve.point_in_time import live_revision
 from backstay.resolve.sources import Sources
 from backstay.resolve.store_keys import decrypted
@@ -24,8 +26,6 @@ from backstay.sources import key_bytes, key_text
 from backstay.sources.open import LIVE
 from backstay.text.plural import counted
 from backstay.text.values import Revision, size_text
-from backstay.undelete.key_choice import KeyChoice, has_choice
-from backstay.undelete.key_search import WantedKeys
 
 _MOST_NAMED = 10
 _REASONS = {

@@ -17,7 +17,7 @@ lazy from backstay.backups.agent.metrics_export import write_textfile
 lazy from backstay.cli.commands.console.site import write_status
 lazy from backstay.cli.commands.status_hosts import show_hosts
 lazy from backstay.durable import LocalDisk
-lazy from backstay.resolve.status.configured import configured_statuses
+lazy from backstay.jobs.status.configured import configured_statuses
 
 
 @repository_command(

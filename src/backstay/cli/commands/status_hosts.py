@@ -14,9 +14,9 @@ from backstay.cli.output.status_fields import as_plain
 from backstay.cli.output.tables import columns, printable
 from backstay.errors import BackstayError, ExitStatus
 from backstay.errors.suggest import OWN, Command, suggest
+from backstay.jobs.status.configured import configured_statuses
 from backstay.remote.session import Session
 from backstay.resolve.repositories import Access
-from backstay.resolve.status.configured import configured_statuses
 from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.text.plural import enumerated, plural

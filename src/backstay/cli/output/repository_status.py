@@ -7,13 +7,13 @@ from backstay.backups.agent.status import ClusterStatus
 from backstay.cli.output.backups import say_other_clusters
 from backstay.cli.output.reporter import Reporting
 from backstay.errors.suggest import advice
+from backstay.jobs.status.repository import read_status
 from backstay.resolve.repositories import Access
 from backstay.resolve.retention_policy import with_entry_of
-from backstay.resolve.status.repository import read_status
 from backstay.runtime.workers import outcome
 from backstay.telemetry import SilentReporter
-lazy from backstay.resolve.status.configured import configured_statuses
-lazy from backstay.resolve.status.plain import read_plain_status
+lazy from backstay.jobs.status.configured import configured_statuses
+lazy from backstay.jobs.status.plain import read_plain_status
 
 
 def repository_statuses(location: str, cluster: str, access: Access, reporting: Reporting) -> list[ClusterStatus]:

@@ -10,7 +10,7 @@ from backstay.errors.suggest import OWN, ROUTINE, suggest
 from backstay.snapshot.restore import RestorePlan
 from backstay.text.plural import counted
 from backstay.text.values import NO_COMPACTION, size_text
-lazy from backstay.resolve.snapshot_restore import RestoreOutput
+lazy from backstay.jobs.restore.snapshot import RestoreOutput
 
 
 def restored_text(

@@ -31,8 +31,8 @@ from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, suggest
 from backstay.errors.timeouts import is_timeout
 from backstay.history.events import Event, joined, one_per_event
+from backstay.jobs.status.timer import TIMER_REMOVED, TIMER_SLOW
 from backstay.repository.notes.verification_results import DRILLED
-from backstay.resolve.status.timer import TIMER_REMOVED, TIMER_SLOW
 from backstay.text.plural import counted, enumerated
 from backstay.text.times import age_text
 from backstay.text.values import span_text

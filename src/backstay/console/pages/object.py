@@ -17,6 +17,7 @@ from backstay.console.text_diff import side_by_side
 from backstay.console.text_format import estimate
 from backstay.console.time_scale import ruler_of
 from backstay.console.value_format import decoded_data
+from backstay.jobs.undelete.object_history import KeptVersion
 from backstay.kube.compare import compare_objects
 from backstay.kube.history.managed_fields import line_writers
 from backstay.kube.history.revisions import revisions_of
@@ -28,7 +29,6 @@ from backstay.kube.safe_access import mapping
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.sources import key_text
 from backstay.text.values import Revision
-from backstay.undelete.object_history import KeptVersion
 
 _YAML = re.compile(r"(\s*(?:- )*)([^\s\"'{\[][^:]*:)(?=\s|$)(.*)")
 _NUMBERS = frozenset(("managedFields", "resourceVersion", "generation"))

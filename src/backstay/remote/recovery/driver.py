@@ -16,6 +16,7 @@ from functools import partial
 from backstay import errors
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import OWN, Command, advice, options, suggest
+from backstay.jobs.recovery.executor import Outcome, carry_out, outcome_of, pki_reminders, snapshot_reminder
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.host.client_access import NOT_CHECKED
@@ -50,7 +51,6 @@ from backstay.remote.recovery.request import Request
 from backstay.remote.recovery.tunnels import link_hosts
 from backstay.remote.tunnel import needs_tunnel
 from backstay.repository.record.entries import ROLLED_BACK, Entry
-from backstay.resolve.recovery.executor import Outcome, carry_out, outcome_of, pki_reminders, snapshot_reminder
 from backstay.runtime.clock import SystemClock
 from backstay.verdict.description import describe
 from backstay.verdict.guard import stop_order

@@ -8,6 +8,7 @@ from backstay.backups.companions.collect import collect
 from backstay.backups.companions.host_keys import HostKeys, read_host_keys
 from backstay.backups.companions.places import layout_of
 from backstay.host.discovery import HostFiles
+from backstay.jobs.recovery.later_pki import PkiJob, PkiPlan, PkiReport, only_pki_is_missing
 from backstay.recover.bootstrap.old_cluster import stored
 from backstay.recover.host.changed_files import ChangedFiles
 from backstay.recover.host.client_access import NOT_CHECKED, ClientAccess
@@ -23,7 +24,6 @@ from backstay.remote.recovery.inspection import wait_for_kubectl
 from backstay.remote.recovery.new_backups import back_up_hosts
 from backstay.remote.recovery.request import Request, this_host
 from backstay.remote.session import Session
-from backstay.resolve.recovery.later_pki import PkiJob, PkiPlan, PkiReport, only_pki_is_missing
 
 
 class HostPki(NamedTuple):

@@ -6,14 +6,14 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from backstay.crypto.key_services import IDENTITY_WORD
+from backstay.jobs.recovery.choice import SourceRequest
+from backstay.jobs.recovery.host import RecoveryHost
 from backstay.recover import RecoveryTools
 from backstay.recover.host.lockout import PkiWish
 from backstay.recover.sources.choice import NO_OTHER_HOSTS, OtherHostSources
 from backstay.remote.login import Login
 from backstay.remote.recovery.plan import BEST_SOURCE
 from backstay.remote.session import Session
-from backstay.resolve.recovery.choice import SourceRequest
-from backstay.resolve.recovery.host import RecoveryHost
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import Sources
 from backstay.runtime.memory import create_in_memory

@@ -8,6 +8,7 @@ from backstay import errors
 from backstay.backups.companions.host_keys import HostKeys
 from backstay.durable.room import using_reserve
 from backstay.errors.suggest import advice
+from backstay.jobs.recovery.backup import RecoveryBackup, back_up_recovered, record_recovery
 from backstay.recover import (
     JoinOptions,
     JoinPlan,
@@ -38,7 +39,6 @@ from backstay.remote.recovery.tunnels import tunnels_to
 from backstay.remote.session import Session
 from backstay.repository.points.companions import CompanionFile
 from backstay.repository.record.entries import Entry
-from backstay.resolve.recovery.backup import RecoveryBackup, back_up_recovered, record_recovery
 from backstay.runtime import file_status
 from backstay.text.typed_json import from_json
 from backstay.verdict.membership import name_of

@@ -20,7 +20,7 @@ from backstay.recover.bootstrap.old_cluster import own_member
 from backstay.recover.peers import accepts, waits_for_quorum
 from backstay.remote.session import Session
 from backstay.remote.statefulset.lifetime import hold_open
-from backstay.resolve.recovery.configured_backups import find_configured_backups
+from backstay.resolve.configured_backups import find_configured_backups
 from backstay.runtime import file_status
 from backstay.runtime.wait import wait_until
 from backstay.text.typed_json import to_json

@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 from backstay.backups.agent.report import Report, make_report
 from backstay.backups.agent.report_summary import incidents_text, objectives
 from backstay.backups.agent.status import judge
+from backstay.jobs.status.repository import unconfigured_copy
 from backstay.repository.record.entries import Entry, Kind, Promise, RecordedTrouble, RepositoryRpo
 from backstay.repository.record.segments import Record
-from backstay.resolve.status.repository import unconfigured_copy
 from tests.support.backups.copy_states import sample_state
 
 BEGIN, DAY, RPO = datetime(2026, 9, 1, 2, tzinfo=UTC), timedelta(days=1), timedelta(hours=25)

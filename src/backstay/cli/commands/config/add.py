@@ -18,16 +18,16 @@ from backstay.config.template import with_repository
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.git_trees import require_outside_git
 from backstay.errors.suggest import advice
+from backstay.jobs.deploy.timer_credentials import TimerCredentials, access_to_new_location
+from backstay.jobs.setup.configured_keys import setup_keys
+from backstay.jobs.setup.new_repository import make_repository, remember_key_files
 from backstay.resolve.change_lock import locked_directory
 from backstay.resolve.clusters import host_root
-from backstay.resolve.configured_keys import setup_keys
 from backstay.resolve.kits import kit_file_name
-from backstay.resolve.new_repository import make_repository, remember_key_files
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.secret_directory import save_secret, secret_directories, secret_directory
 from backstay.resolve.storage_credentials import SOURCE, access_to_side
-from backstay.resolve.timer_credentials import TimerCredentials, access_to_new_location
 from backstay.runtime import file_status
 from backstay.text.encoding import decode_text
 from backstay.text.plural import enumerated

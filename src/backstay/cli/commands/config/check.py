@@ -28,7 +28,7 @@ from backstay.text.plural import counted
 lazy from backstay.cli.commands.explain.finding_modules import load_findings
 lazy from backstay.daemon.alerts import chosen_receivers, send_test
 lazy from backstay.doctor.accepted_warnings import acceptable, why_not_acceptable
-lazy from backstay.resolve.configured_keys import check_identities
+lazy from backstay.jobs.setup.configured_keys import check_identities
 lazy from backstay.resolve.repositories import Access
 
 

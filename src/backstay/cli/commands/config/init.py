@@ -37,17 +37,17 @@ from backstay.durable.git_trees import require_outside_git
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import Command, advice, fragment
 from backstay.etcd.transport.diagnosis import unexpected_tls
+from backstay.jobs.deploy.alert_files import AlertFiles, plan_alert_files, require_resolved
+from backstay.jobs.deploy.timer_credentials import TimerCredentials
+from backstay.jobs.setup.new_repository import Keys, has_repositories, make_repositories
 from backstay.policy.effect import burst_warning, describe_changes, describe_kept, describe_schedule
 from backstay.policy.tiers import BUILT_IN, Tier
-from backstay.resolve.alert_files import AlertFiles, plan_alert_files, require_resolved
 from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.kits import OPERATOR_FILE, kit_file_name
 from backstay.resolve.manual_etcd import remember_start
-from backstay.resolve.new_repository import Keys, has_repositories, make_repositories
 from backstay.resolve.repositories import Access
 from backstay.resolve.secret_directory import prepare_secret_directory, secret_directory
-from backstay.resolve.timer_credentials import TimerCredentials
 from backstay.runtime import file_status, machine, native
 from backstay.text.time_zones import local_zone_name
 

@@ -23,8 +23,8 @@ from backstay.runtime.clock import SystemClock
 lazy from backstay.cli.output.repository_status import repository_statuses
 lazy from backstay.config.model import Form
 lazy from backstay.config.parser import load
-lazy from backstay.resolve.status.configured import configured_statuses
-lazy from backstay.resolve.status.repository import unconfigured_copy
+lazy from backstay.jobs.status.configured import configured_statuses
+lazy from backstay.jobs.status.repository import unconfigured_copy
 
 
 def made_site(

@@ -47,7 +47,7 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import TRUE_WORDS, ConnectionSettings
 lazy from backstay.defragment.room import require_room_for_copy
-lazy from backstay.resolve.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
+lazy from backstay.jobs.backup.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
 
 BAD_CONNECTION, INVALID_INPUT, BAD_FEATURE, INTERRUPTED, BAD_ARGUMENTS = 2, 3, 4, 5, 128
 """etcdctl's exit statuses other than 0 and 1."""

@@ -25,8 +25,8 @@ from backstay.config.parser import load
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.formats.cron import first_times, longest_pause, read_schedule
 from backstay.formats.sizes import kubernetes_quantity
-from backstay.resolve.alert_files import replace_receivers, require_resolved
-from backstay.resolve.deployments import deployment_of
+from backstay.jobs.deploy.alert_files import replace_receivers, require_resolved
+from backstay.jobs.deploy.deployments import deployment_of
 from backstay.runtime import machine
 from backstay.text.values import span_text
 

@@ -18,9 +18,9 @@ from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.config.parser import load
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import ROUTINE, advice, arguments, suggest
-from backstay.resolve.alert_files import require_resolved
+from backstay.jobs.deploy.alert_files import require_resolved
+from backstay.jobs.deploy.deployments import deployment_of, host_path, key_services_of
 from backstay.resolve.clusters import host_root
-from backstay.resolve.deployments import deployment_of, host_path, key_services_of
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime import machine
 from backstay.runtime.child_processes import program_of

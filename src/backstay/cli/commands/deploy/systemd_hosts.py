@@ -17,15 +17,15 @@ from backstay.errors import ExitStatus
 from backstay.host.commands import run_command
 from backstay.host.discovery import systemd_syntax
 from backstay.https.loopback import is_loopback
+from backstay.jobs.deploy.alert_files import protect_receivers, referenced_values
+from backstay.jobs.deploy.unit_variables import VariablesFile
 from backstay.remote.deployment import HostPlan, Setup, Started, deploy_host, plan_hosts
-from backstay.resolve.alert_files import protect_receivers, referenced_values
 from backstay.resolve.host_root import host_root
 from backstay.resolve.kits import kit_files_in, read_kit_file
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.saved_credentials import merge_variables, with_saved_variables
 from backstay.resolve.secret_directory import secret_directories
-from backstay.resolve.unit_variables import VariablesFile
 from backstay.text.encoding import decode_text
 from backstay.text.file_references import referenced_file
 

@@ -16,9 +16,9 @@ from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import advice
 from backstay.host import systemd
-from backstay.resolve.alert_files import protect_receivers
+from backstay.jobs.deploy.alert_files import protect_receivers
+from backstay.jobs.deploy.unit_variables import VariablesFile
 from backstay.resolve.clusters import host_root
-from backstay.resolve.unit_variables import VariablesFile
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 
 

@@ -16,7 +16,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.formats.wal.reader",
     "backstay.backups.agent.alert_references",
     "backstay.backups.agent.key_custody",
-    "backstay.resolve.status.timer",
+    "backstay.jobs.status.timer",
     "backstay.snapshot.consistency",
     "backstay.snapshot.contents",
     "backstay.snapshot.opened.data_directory",

@@ -9,7 +9,7 @@ from click.core import ParameterSource
 from backstay.cli.context import Call
 from backstay.cli.options.option_groups import TYPED, given_flags
 from backstay.errors.suggest import NO_COMMAND, Command, fragment, options
-from backstay.undelete.caller import Caller
+from backstay.jobs.undelete.caller import Caller
 
 _READING = ("identity", "cluster", "encryption_config", "kms_keys", "kms_socket", "prefix")
 _CONNECTING = ("endpoints", "cacert", "cert", "key")

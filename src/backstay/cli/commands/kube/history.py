@@ -20,6 +20,7 @@ from backstay.resolve.sources import find_repository, has_several_backups
 lazy from backstay.cli.commands.kube.caller import caller_of
 lazy from backstay.cli.output.object_changes import value_text
 lazy from backstay.cli.output.tables import printable
+lazy from backstay.jobs.undelete.object_history import FindKeys, read_object_history
 lazy from backstay.kube.compare import MISSING
 lazy from backstay.kube.history.revisions import ObjectRevision, revisions_of, version_to_restore, without_last_applied
 lazy from backstay.kube.objects import Objects
@@ -27,7 +28,6 @@ lazy from backstay.kube.objects.revision_times import Moments, moments_around
 lazy from backstay.kube.restore.remedies import name_of
 lazy from backstay.kube.values import KubernetesObject
 lazy from backstay.text.values import Revision
-lazy from backstay.undelete.object_history import FindKeys, read_object_history
 
 _SHOWN_FIELDS = 12
 _COLOURS = {"created": "green", "changed": "yellow", "deleted": "red"}

@@ -21,19 +21,21 @@ from backstay.cli.output.tables import printable
 from backstay.cli.output.terminal import wants_colours
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import Command, arguments, fragment, options
+from backstay.jobs.undelete.state_read import StateRead
 from backstay.kube.resource_arguments import compared, requests_of, warn_if_absent
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.sources import find_repository
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.telemetry import Reporter, SilentReporter
 from backstay.text.plural import counted
-from backstay.undelete.state_read import StateRead
 lazy from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion
 lazy from backstay.cli.commands.kube.restore_report import gap_plain
 lazy from backstay.cli.output import object_changes as render
 lazy from backstay.cli.output.deletions import deletion_lines, summary_plain
 lazy from backstay.cli.output.json_yaml import Plain
 lazy from backstay.cli.output.tables import columns
+lazy from backstay.jobs.undelete.source_deletions import deletions_of
+lazy from backstay.jobs.undelete.state_finder import StateFinder
 lazy from backstay.kube.cluster_uid import why_other_cluster
 lazy from backstay.kube.compare import Change
 lazy from backstay.kube.export.deletion_times import deletions
@@ -44,8 +46,6 @@ lazy from backstay.kube.objects import Objects
 lazy from backstay.kube.objects.revision_times import Moments
 lazy from backstay.kube.values import Identity
 lazy from backstay.resolve.point_in_time import opened_objects, period_of_opened
-lazy from backstay.undelete.source_deletions import deletions_of
-lazy from backstay.undelete.state_finder import StateFinder
 
 _LIVE = "live"
 _MOST_NAMED = 50

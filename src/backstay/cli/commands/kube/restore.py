@@ -18,8 +18,8 @@ from backstay.errors import ExitStatus
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.runtime.malloc import keep_small_blocks
 lazy from backstay.cli.commands.kube.restore_screens import Screens
-lazy from backstay.undelete.job import open_job
-lazy from backstay.undelete.request import RestoreRequest
+lazy from backstay.jobs.undelete.job import open_job
+lazy from backstay.jobs.undelete.request import RestoreRequest
 
 
 @own_command(

@@ -16,9 +16,9 @@ from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.reporter import LogFormat
 from backstay.cli.output.result import show_text
 from backstay.cli.output.tables import printable
+from backstay.jobs.undelete.job import RestoreJob
+from backstay.jobs.undelete.selection_restore import OpenState
 from backstay.kube.restore.steps import Plan
-from backstay.undelete.job import RestoreJob
-from backstay.undelete.selection_restore import OpenState
 
 
 class Screens:

@@ -23,6 +23,7 @@ from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.sources import find_repository
 lazy from backstay.cli.output.object_changes import value_text
 lazy from backstay.cli.output.tables import columns
+lazy from backstay.jobs.undelete.kept_objects import KeptObjects
 lazy from backstay.kube import search
 lazy from backstay.kube.objects import Choice, Objects
 lazy from backstay.kube.printers.objects import without_managed_fields
@@ -33,7 +34,6 @@ lazy from backstay.kube.search_prefilter import may_be_default, sieve_for
 lazy from backstay.kube.values import JsonObject, KubernetesObject
 lazy from backstay.resolve.point_in_time import period_of_opened
 lazy from backstay.sources import key_text
-lazy from backstay.undelete.kept_objects import KeptObjects
 
 _FOUND_NOTHING = 1
 _NO_MATCH = "no object matches"

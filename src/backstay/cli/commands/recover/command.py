@@ -38,6 +38,9 @@ from backstay.errors.suggest import advice
 from backstay.host import LocalHost
 from backstay.host.discovery import EtcdHost
 from backstay.host.manual import ManualHost
+from backstay.jobs.recovery.choice import SourceRequest
+from backstay.jobs.recovery.host import RecoveryHost
+from backstay.jobs.recovery.later_pki import only_pki_is_missing
 from backstay.recover import JoinOptions, RecoverOptions, RecoveryTools, look
 from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
@@ -45,9 +48,6 @@ from backstay.recover.host.eligibility import refuse_manual_member
 from backstay.recover.host.new_host import is_new
 from backstay.recover.lock import refuse_other_administrator
 from backstay.resolve.manual_etcd import host_for, refuse_member_of_several, refuse_unknown_start
-from backstay.resolve.recovery.choice import SourceRequest
-from backstay.resolve.recovery.host import RecoveryHost
-from backstay.resolve.recovery.later_pki import only_pki_is_missing
 from backstay.resolve.sources import Sources
 from backstay.runtime.machine import SYSTEM_STATE
 from backstay.runtime.malloc import keep_small_blocks

@@ -15,13 +15,13 @@ from backstay.durable import Disk, rewrite
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, advice, suggest
 from backstay.host import Host
+from backstay.jobs.recovery.host import RecoveryHost
 from backstay.recover import RecoverOptions
 from backstay.recover.distributions import Distribution, DistributionProcedure, Step, plan_join, prepare
 from backstay.recover.host.eligibility import why_k0s_needs_steps
 from backstay.recover.host.plan import ID_FORMAT
 from backstay.recover.join.decision import printed_join_warnings
 from backstay.repository.points.companions import CompanionFile
-from backstay.resolve.recovery.host import RecoveryHost
 from backstay.telemetry import Progress
 
 SEVERAL = "this cluster has several controllers of k0s, and one of them cannot recover it alone"

@@ -22,6 +22,11 @@ from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, suggest
 from backstay.host.discovery.k0s_snap import K0S_UNIT
+from backstay.jobs.recovery.choice import SourceRequest
+from backstay.jobs.recovery.executor import HostEnding, carry_out
+from backstay.jobs.recovery.host import RecoveryHost
+from backstay.jobs.recovery.jobs import BackupUnreadable, RollbackJob, bootstrap_job, plan_stop
+from backstay.jobs.recovery.later_pki import PkiPlan, PkiReport, plan_on_this_host, restore_on_this_host
 from backstay.recover import (
     JoinOptions,
     JoinReport,
@@ -43,11 +48,6 @@ from backstay.recover.host.saved_pki import SavedPki
 from backstay.recover.states import Task
 from backstay.recover.votes import NO_ANSWERS, Answers
 from backstay.recover.watch import watch_recovery
-from backstay.resolve.recovery.choice import SourceRequest
-from backstay.resolve.recovery.executor import HostEnding, carry_out
-from backstay.resolve.recovery.host import RecoveryHost
-from backstay.resolve.recovery.jobs import BackupUnreadable, RollbackJob, bootstrap_job, plan_stop
-from backstay.resolve.recovery.later_pki import PkiPlan, PkiReport, plan_on_this_host, restore_on_this_host
 from backstay.telemetry import Progress
 from backstay.text.typed_json import from_json
 

@@ -13,6 +13,8 @@ from backstay.cli.output.tables import Cell, bullets, columns, pairs, printable
 from backstay.cli.output.times import moment, time_cell
 from backstay.errors.suggest import OWN, options, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, Supervisor
+from backstay.jobs.recovery.executor import pki_reminders
+from backstay.jobs.recovery.later_pki import PkiPlan, PkiReport
 from backstay.recover import (
     JoinPlan,
     JoinReport,
@@ -30,8 +32,6 @@ from backstay.recover.first_member import VALID_SECONDS
 from backstay.recover.host.plan import ID_FORMAT, PkiAction
 from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.rows import SourceRow
-from backstay.resolve.recovery.executor import pki_reminders
-from backstay.resolve.recovery.later_pki import PkiPlan, PkiReport
 from backstay.text.notices import Routine, WithNotices, warnings_of
 from backstay.text.plural import counted
 from backstay.text.values import span_text

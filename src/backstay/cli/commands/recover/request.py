@@ -4,11 +4,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.jobs.recovery.choice import SourceRequest
 from backstay.recover import JoinOptions, RecoverOptions, parse_survivor
 from backstay.recover.distributions import Distribution
 from backstay.recover.host.lockout import PkiWish
 from backstay.recover.votes import Answers
-from backstay.resolve.recovery.choice import SourceRequest
 from backstay.resolve.sources import Sources
 
 

@@ -32,6 +32,13 @@ from backstay.cli.output.restore import next_steps, report_text, restored_text
 from backstay.cli.output.tables import pairs
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
+from backstay.jobs.restore.repository import (
+    copy_snapshot,
+    restore_state,
+    state_to_restore,
+    with_bump,
+    without_skip_hash_check,
+)
 from backstay.repository.archive.timeline import State
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.store_keys import store_keys
@@ -39,13 +46,6 @@ from backstay.repository.repository import Repository
 from backstay.resolve.chosen_state import report_unread
 from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.folders import chosen_snapshot, is_folder
-from backstay.resolve.restore_job import (
-    copy_snapshot,
-    restore_state,
-    state_to_restore,
-    with_bump,
-    without_skip_hash_check,
-)
 from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore.plan import encryption_notice
@@ -53,7 +53,7 @@ from backstay.telemetry import Progress
 from backstay.telemetry.details import tell_detail
 from backstay.text.values import size_text
 lazy from backstay.cli.commands.restore.plan import RestorePreview
-lazy from backstay.resolve.snapshot_restore import restore_directories
+lazy from backstay.jobs.restore.snapshot import restore_directories
 
 
 @repository_command(

@@ -1,6 +1,6 @@
 """`backstay snapshot restore`: etcdutl's command and flags, with additional checks.
 
-This module reads the arguments, and shows the plan or the report. `resolve.snapshot_restore` does the work.
+This module reads the arguments, and shows the plan or the report. `jobs.restore.snapshot` does the work.
 """
 
 from pathlib import Path
@@ -21,7 +21,7 @@ from backstay.cli.options.shared import (
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.restore import report_text
 from backstay.cli.output.result import show
-from backstay.resolve.snapshot_restore import restore_directories
+from backstay.jobs.restore.snapshot import restore_directories
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import Changes, LeaseTreatment, members
 from backstay.snapshot.restore.targets import all_targets, own_target

@@ -24,14 +24,14 @@ from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
 from backstay.etcd.connection_options import Endpoint
 from backstay.formats.sizes import read_size
+from backstay.jobs.backup.destinations import opened_plain_destination
 from backstay.policy.plain_retention import DEFAULT_KEEP_LAST, Reason, Retention
 from backstay.policy.retention.periods import Period
 from backstay.resolve.breaks import warn_of
 from backstay.resolve.clusters import host_root, reach
+from backstay.resolve.configured_backups import configured_key_loss
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
-from backstay.resolve.destinations import opened_plain_destination
 from backstay.resolve.identities import with_recipient_files
-from backstay.resolve.recovery.configured_backups import configured_key_loss
 from backstay.resolve.repositories import Access
 from backstay.runtime import file_status
 from backstay.snapshot.save.majority import MEMBER_OUTVOTED, from_majority

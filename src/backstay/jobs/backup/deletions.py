@@ -1,0 +1,101 @@
+"""The deleted namespaces and definitions of a cluster in backstay.toml, up to its running etcd. This needs no key."""
+
+import logging
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.agent.journal import RunJournal
+from backstay.backups.deletions.log import Deletion, as_time
+from backstay.backups.deletions.look import DeletionWatch, is_remembered
+from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion, list_deletions
+from backstay.config.model import Cluster, Form
+from backstay.durable import LocalDisk
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.policy.retention.policy import EXTRA_KEPT
+from backstay.resolve.clusters import reach
+from backstay.resolve.connection_options import ConnectionSettings, password_required, resolve
+from backstay.resolve.login import configured_connection
+from backstay.resolve.repositories import Access
+from backstay.resolve.saved_states import still_saved
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.workers import outcome
+from backstay.telemetry.log import describe_failure
+
+_log = logging.getLogger(__name__)
+
+_DIAL_SECONDS = 2.0
+_ANSWER_SECONDS = 5.0
+
+Connect = Callable[[], ConnectionOptions]
+
+
+def look_at_etcd(watch: DeletionWatch, cluster: Cluster, state: Path, connect: Connect) -> str:
+    """Bring `watch` up to date. Returns why that has failed, or nothing: no failure here may cost a backup or a status."""
+
+    def look() -> None:
+        memory = RunJournal(state, cluster.name, LocalDisk(), cluster.places).load()
+        with Client(
+            replace(connect(), dial_timeout_seconds=_DIAL_SECONDS, command_timeout_seconds=_ANSWER_SECONDS)
+        ) as client:
+            watch.look(client, SystemClock().now(), memory.newest_backup, cluster.max_key_loss)
+
+    if (problem := outcome(look)) is None:
+        return ""
+    _log.info("etcd was not searched for deletions: %s", describe_failure(problem))
+    return problem.what
+
+
+def note_deletions(cluster: Cluster, state: Path, connect: Connect) -> None:
+    """Look before a manual backup, after which this host no longer knows the keys of the previous one."""
+    if not cluster.notice_deletions:
+        return
+    try:
+        with RunJournal(state, cluster.name, LocalDisk()).lock():
+            watch = DeletionWatch(state, cluster.name)
+            look_at_etcd(watch, cluster, state, connect)
+            watch.store()
+    except errors.BackstayError as problem:
+        _log.info("deletions are left to the next run: %s", describe_failure(problem))
+
+
+def reach_configured(
+    cluster: Cluster, access: Access, connection: ConnectionSettings | None = None
+) -> ConnectionOptions:
+    """The connection that the timer has to `cluster`, unless the user's `connection` names an etcd. It asks for no password."""
+    given = connection or replace(resolve({}, {}), password=access.environment.get("BACKSTAY_PASSWORD"))
+    return reach(password_required(configured_connection(cluster, given, access.environment)), root=access.root).options
+
+
+def deletion_summary(
+    cluster: Cluster, access: Access, connection: ConnectionSettings | None = None
+) -> DeletionSummary | None:
+    """What this host has noticed, and what etcd shows now. It writes nothing. None if this host does not follow the cluster."""
+    watch = DeletionWatch(access.state_directory, cluster.name)
+    if not cluster.notice_deletions or watch.inventory is None:
+        return None
+
+    connect = partial(reach_configured, cluster, access, connection)
+    not_compared = look_at_etcd(watch, cluster, access.state_directory, connect)
+    now = SystemClock().now()
+    since = max(as_time(watch.inventory.since), now - EXTRA_KEPT)
+    deletions = still_saved(watch.log.deletions, cluster, access)
+    return DeletionSummary(listed=listed_in(deletions, cluster, access, now), since=since, not_compared=not_compared)
+
+
+def listed_in(
+    deletions: Sequence[Deletion], cluster: Cluster, access: Access, now: datetime, *, with_undone: bool = False
+) -> tuple[ListedDeletion, ...]:
+    """Those of the `deletions` about which people are told."""
+    repositories = (entry.name for entry in cluster.repositories if entry.form is Form.REPOSITORY)
+    has_others = access.configuration is not None and len(access.configuration.clusters) > 1
+    return list_deletions(
+        [deletion for deletion in deletions if is_remembered(deletion, now)],
+        source=next(repositories, cluster.repositories[0].location),
+        cluster=cluster.name if has_others else "",
+        with_undone=with_undone,
+    )

@@ -1,0 +1,89 @@
+"""Hands the credentials with which `config init` and `config add` have reached the storages over to the timer."""
+
+import os
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.deploy.environment import needed_variables, storage_variables
+from backstay.backups.deploy.installed_options import installed_options
+from backstay.backups.deploy.systemd_install import UNITS
+from backstay.blobs.location import parse_location
+from backstay.config.model import Cluster, Configuration
+from backstay.jobs.deploy.deployments import deployment_from
+from backstay.jobs.deploy.unit_variables import VariablesFile
+from backstay.resolve.repositories import Access
+from backstay.resolve.saved_credentials import CREDENTIALS, own_variable
+from backstay.resolve.storage_credentials import has_login, reaches, with_own_credentials
+from backstay.runtime.machine import SYSTEM_CONFIGURATION
+from backstay.telemetry import Reporter
+
+
+def access_to_new_location(access: Access, configuration: Configuration, cluster: Cluster, name: str) -> Access:
+    """The access of a command that puts the repository `name` into backstay.toml, whose new content is `configuration`."""
+    access = access.of(configuration)
+    saved = replace(access, environment={}, recovered_root=access.root).unit_environment(cluster.name)
+    access = with_own_credentials(access, name, cluster.places[name], saved)
+    return replace(access, environment=access.unit_environment(cluster.name))
+
+
+class TimerCredentials:
+    """The variables of this command that the timer of `cluster` needs. `configuration` is the new content of `config`."""
+
+    def __init__(self, config: Path, configuration: Configuration, cluster: Cluster, access: Access) -> None:
+        self._cluster = cluster
+        self._access = access.of(configuration)
+        deployment = deployment_from(configuration, cluster)
+        self._given = needed_variables(deployment, access.environment)
+        self._file = VariablesFile(access.root, cluster.name)
+        in_use = _configuration_in_use(cluster.name, access.root) or config
+        is_own = os.path.realpath(in_use) == os.path.realpath(config)  # a trial must not change the real backups
+        self._may_save = bool(self._given) and is_own and self._file.is_writable
+
+    @property
+    def unsaved(self) -> tuple[str, ...]:
+        """The variables that the next command must pass through sudo, because this one cannot save them."""
+        return () if self._may_save else tuple(self._given)
+
+    def conflict(self) -> errors.BackstayError | None:
+        """The error for a storage that works with this shell's variables or with the saved ones, but not with the result."""
+        if not self._may_save:
+            return None
+        saved = self._file.read()
+        future = self._file.after_extending(self._given)
+        for name, location in self._cluster.places.items():
+            scheme = parse_location(location).scheme
+            others = [variables for variables in (self._given, saved) if _has_other_login(scheme, variables, future)]
+            if others and not self._reaches(location, future) and any(self._reaches(location, one) for one in others):
+                example = own_variable(CREDENTIALS[scheme][0], name)
+                return errors.StorageDenied(
+                    f"the scheduled backups could not reach {name}",
+                    where=str(self._file.path),
+                    why=f"they use this file for every {scheme}:// repository, and this shell has other settings",
+                    next_step=f"give {name} its own credentials, in variables such as {example}, or give the saved key access. "
+                    "An endpoint or a region belongs in the location, as in `s3://BUCKET?endpoint=URL`",
+                )
+        return None
+
+    def save(self, reporter: Reporter) -> None:
+        """Save them if this user may, and tell where they are."""
+        if not self._may_save:
+            return
+        if self._file.after_extending(self._given) == self._file.read():
+            reporter.note(f"the backups use the credentials that are already in {self._file.path}")
+        self._file.extend(self._given, reporter)
+
+    def _reaches(self, location: str, variables: Mapping[str, str]) -> bool:
+        unrelated = {name: text for name, text in self._access.environment.items() if name not in self._given}
+        return reaches(location, replace(self._access, environment={**unrelated, **variables}))
+
+
+def _configuration_in_use(cluster: str, root: Path) -> str:
+    """The backstay.toml of the units, or else that of the host, with which `run` may be running; empty if there is neither."""
+    system = root / SYSTEM_CONFIGURATION.relative_to("/")
+    return installed_options(cluster, root / UNITS).config or (str(system) if os.path.exists(system) else "")
+
+
+def _has_other_login(scheme: str, variables: Mapping[str, str], future: Mapping[str, str]) -> bool:
+    return has_login(scheme, variables) and storage_variables(scheme, variables) != storage_variables(scheme, future)

@@ -1,0 +1,154 @@
+"""Executes every confirmed recovery, with and without --hosts: carries it out, records it, backs up, and looks at the result."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any, NamedTuple, Protocol
+
+from backstay import errors
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import Command, advice
+from backstay.jobs.recovery.backup import back_up_recovered, backup_commands, record_recovery
+from backstay.jobs.recovery.backup_setup import setup_reminders
+from backstay.jobs.recovery.host import RecoveryHost
+from backstay.recover import JoinReport, RecoverReport, RollbackReport
+from backstay.recover.host.client_access import NOT_CHECKED, ClientAccess
+from backstay.recover.host.plan import PkiAction
+from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Entry, Kind
+from backstay.runtime.clock import Clock
+from backstay.verdict.description import describe
+from backstay.verdict.verdicts import Healthy
+
+
+class Outcome(NamedTuple):
+    """What the record says about finished work. `seconds` is the time until the cluster was ready."""
+
+    result: str
+    seconds: float | None = None
+
+
+class Ending(Protocol):
+    """The hosts on which a recovery ends."""
+
+    def outcome_of(self, report: Any) -> Outcome | None:
+        """None for work that is no event of the cluster."""
+
+    def record(self, entry: Entry) -> None:
+        """Add `entry` to the record in the repositories. Raises nothing."""
+
+    def finish[Report](self, report: Report) -> Report:
+        """Back up any new data, and ask the verdict. Returns `report` with both, and with what is left to do."""
+
+
+def carry_out[Report](work: Callable[[], Report], ending: Ending, clock: Clock) -> Report:
+    """Do the confirmed `work`, and return its report. A failure is recorded too, unless the work was refused."""
+    began = clock.now()
+    try:
+        report = work()
+    except errors.BackstayError as failure:
+        if failure.kind.exit_status not in (ExitStatus.REFUSED, ExitStatus.USAGE):
+            ending.record(Entry(kind=Kind.RECOVERY, time=began, result=failure.kind.code))
+        raise
+    if (outcome := ending.outcome_of(report)) is not None:
+        milliseconds = None if outcome.seconds is None else round(outcome.seconds * 1000)
+        ending.record(Entry(kind=Kind.RECOVERY, time=began, result=outcome.result, milliseconds=milliseconds))
+    return ending.finish(report)
+
+
+def outcome_of(report: object) -> Outcome | None:
+    """The outcome of the report of one host."""
+    match report:
+        case RecoverReport():
+            return Outcome(OK, report.seconds_to_ready)
+        case JoinReport():
+            return Outcome(JOINED, report.seconds_to_ready)
+        case RollbackReport():
+            return Outcome(ROLLED_BACK)
+    return None
+
+
+def pki_reminders(pki: PkiAction, selection: Command | None = None) -> list[str]:
+    """What is left to do about the keys. `selection` has the options that name the hosts."""
+    if pki is PkiAction.RESTORE:
+        return ["if you have copied the new admin.conf to ~/.kube/config, copy it again"]
+    if pki is not PkiAction.KEEP:
+        return []
+    if selection is None:
+        return [advice("let the nodes and users in again: `sudo backstay recover --pki restore`")]
+    return [advice("let the nodes and users in again: `backstay recover {} --pki restore`", selection)]
+
+
+def snapshot_reminder() -> str:
+    """For a cluster without scheduled backups. Its new log continues no older backup."""
+    return advice("take a new snapshot now: `sudo backstay snapshot save ./`")
+
+
+class HostEnding:
+    """The ending for a person at the host."""
+
+    def __init__(self, here: RecoveryHost) -> None:
+        self._here = here
+        self._host = here.tools.host
+
+    def outcome_of(self, report: Any) -> Outcome | None:
+        """None for a host that stands by, and for a removed member."""
+        return outcome_of(report)
+
+    def record(self, entry: Entry) -> None:
+        """Add `entry` to the record in the repositories of this host."""
+        record_recovery(self._here.sources, self._host, entry, self._here.recovery.data_directory())
+
+    def finish[Report](self, report: Report) -> Report:
+        """Back up a cluster that was recovered or joined, and ask the verdict."""
+        self._here.tools.progress.finish()
+        finished: Any = report
+        if isinstance(report, RecoverReport) and report.start_command:
+            finished = self._with_later_backup(report)
+        elif isinstance(report, RecoverReport | JoinReport):
+            finished = self._checked(self._back_up(report))
+        result: Report = finished
+        return result
+
+    def _checked(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
+        has_saved_files = isinstance(report, RecoverReport) and report.pki is PkiAction.RESTORE
+        if isinstance(report, JoinReport) or not (has_saved_files or self._here.recovery.was_new_host()):
+            return replace(report, problem=self.problem())
+        access = self._here.check_client_access()
+        return replace(report, problem=self.problem(access), omissions=(*report.omissions, *access.redirects))
+
+    def problem(self, access: ClientAccess = NOT_CHECKED) -> str:
+        """The verdict, unless it is "healthy". `access` is the result of checking a restored control plane."""
+        if access.problem:
+            return access.problem
+        verdict = replace(self._here, unrouted=access.unrouted).next_verdict()
+        return "" if isinstance(verdict, Healthy) else describe(verdict)
+
+    def back_up(self) -> tuple[tuple[str, ...], list[str]]:
+        """Returns the new backups, and a note for each that has failed."""
+        here = self._here
+        backup = back_up_recovered(here.sources, self._host, here.reporter, here.recovery.data_directory())
+        failed = "a new backup has failed, so repeat it with `sudo backstay run --now`: {}"
+        return backup.saved, [advice(failed, why) for why in backup.problems]
+
+    def _with_later_backup(self, report: RecoverReport) -> RecoverReport:
+        """An etcd that a person starts does not run yet, so that person has to back it up too."""
+        commands = backup_commands(self._here.sources, self._host)
+        later = [f"when etcd runs, back it up: `{command}`" for command in commands] or [snapshot_reminder()]
+        setup = setup_reminders(self._here.sources.access, self._host, is_new=False)
+        return replace(report, reminders=(*report.reminders, *setup, *later))
+
+    def _back_up(self, report: RecoverReport | JoinReport) -> RecoverReport | JoinReport:
+        here = self._here
+        if report.next_hosts:
+            here.reporter.note(f"{report.next_hosts[0]} can join now: {report.next_command}")
+        saved, failed = self.back_up()
+        setup = setup_reminders(here.sources.access, self._host, is_new=here.recovery.was_new_host())
+        # A new host has no signing key yet, so it would be of no use to repeat the backup.
+        notes = report.notes if setup else (*report.notes, *failed)
+        if isinstance(report, JoinReport):
+            names = tuple(f"the cluster was backed up as {name}" for name in saved)
+            routine = (*report.routine_notes, *names)
+            return replace(report, notes=(*notes, *names, *setup), routine_notes=routine, backups=saved)
+        reminders = [*pki_reminders(report.pki), *report.reminders]
+        if not saved and not setup:
+            reminders.append(snapshot_reminder())
+        return replace(report, notes=notes, backups=saved, reminders=(*reminders, *setup))

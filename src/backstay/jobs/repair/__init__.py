@@ -1,0 +1,1 @@
+"""The work of `repair`: plans and applies the repair or the format upgrade of a repository."""

@@ -1,0 +1,251 @@
+"""The state of the clusters in backstay.toml. All copies of a cluster are queried at once, and two clusters at a time.
+
+`status` imports this module only when it needs the configuration, because the imports are slow.
+"""
+
+import contextlib
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.agent.alert_receivers import VARIABLE
+from backstay.backups.agent.alert_references import Resolved, resolve_receivers
+from backstay.backups.agent.alerts import read_etcd_health
+from backstay.backups.agent.auth_changes import read_auth_memory
+from backstay.backups.agent.destination import CopyState
+from backstay.backups.agent.due import plans_of
+from backstay.backups.agent.etcd_health import EtcdHealth
+from backstay.backups.agent.journal import CORRUPT, CopyMemory, RunJournal, RunMemory
+from backstay.backups.agent.objectives import Promised
+from backstay.backups.agent.problems import Problem
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.agent.status import ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
+from backstay.backups.agent.status_findings import RUN_KILLED
+from backstay.backups.agent.troubles import host_problems
+from backstay.backups.agent.undelivered_alerts import read_undelivered
+from backstay.backups.archive import status_files
+from backstay.backups.archive.status_files import present_problems
+from backstay.backups.assessment.checks import changed_keys, lacking_files
+from backstay.backups.assessment.findings import KEYS_CHANGED
+from backstay.backups.assessment.last_report import read_reports
+from backstay.backups.companions.paths import ENCRYPTION
+from backstay.config.model import Cluster
+from backstay.config.objectives import Copy, promise_of
+from backstay.config.parser import load
+from backstay.durable import LocalDisk
+from backstay.errors.findings import Finding
+from backstay.errors.known_values import current_shell, typed_in, with_known_values
+from backstay.jobs.backup.deletions import deletion_summary
+from backstay.jobs.backup.destinations import ConfiguredCopy, Wiring, promised_to
+from backstay.jobs.status.keys_on_host import keys_on_host
+from backstay.jobs.status.rebuilt_host import unstarted_backups
+from backstay.jobs.status.saved_pki import lockout_findings
+from backstay.jobs.status.timer import TIMER_REMOVED, has_timer, timer_note
+from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.saved_states import naming_last_states
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
+from backstay.snapshot.hash_history import read_differences
+from backstay.telemetry import Reporter
+
+ASKING_SECONDS = 60.0
+
+
+def configured_statuses(
+    files: Sequence[Path], cluster: str, scale: float, access: Access, reporter: Reporter
+) -> list[ClusterStatus]:
+    """The verdict on `cluster` in the configuration `files`, or on all their clusters if it is empty."""
+
+    def status(configured: Cluster, wiring: Wiring) -> ClusterStatus:
+        verdict = cluster_status(configured, promised_to(configured, scale), wiring)
+        return replace(verdict, deletions=deletion_summary(configured, wiring.access))
+
+    return for_each_cluster(files, cluster, access, reporter, status)
+
+
+def for_each_cluster[Result](
+    files: Sequence[Path], cluster: str, access: Access, reporter: Reporter, work: Callable[[Cluster, Wiring], Result]
+) -> list[Result]:
+    """The result of `work` for `cluster`, or for every cluster. Raises `Usage`, and the errors of reading the `files`."""
+    jobs = []
+    configurations = {file: load(file) for file in files}
+    names = Counter(name for configuration in configurations.values() for name in configuration.clusters)
+    for file, configuration in configurations.items():
+        if cluster and len(files) > 1 and cluster not in configuration.clusters:
+            continue
+        own = replace(access, config=str(file)).of(configuration)
+        chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
+        if not chosen:
+            reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
+        wiring = replace(Wiring.of(own, reporter), reads_only_new=True)
+        shell = current_shell()
+        with typed_in(shell._replace(config=str(file) if access.config or shell.config else "")):  # not their directory
+            of_cluster = with_known_values(work)
+        for configured in chosen:
+            config = str(file) if names[configured.name] > 1 else ""
+            jobs.append(partial(of_cluster, configured, replace(wiring, config=config)))
+    if cluster and not jobs:
+        raise errors.Usage(
+            f"none of the configuration files has a cluster called `{cluster}`",
+            where=access.config,
+            next_step="with --cluster, give the NAME of a section [clusters.NAME] in one of these files",
+        )
+    return of_all_clusters(jobs)
+
+
+def cluster_status(
+    cluster: Cluster,
+    promise: Promised,
+    wiring: Wiring,
+    *,
+    unreachable: Mapping[str, errors.BackstayError] | None = None,
+    is_own_run: bool = False,
+) -> ClusterStatus:
+    """Read the repositories of `cluster` and the state of this host, and judge them.
+
+    The caller has just failed to reach the copies in `unreachable`, or knows that they would hang. With `is_own_run`, the caller
+    holds the lock of the run.
+    """
+    now = SystemClock().now()
+    copies = wiring.copies(cluster, promise)
+    asking = {copy.name: _asking(copy) for copy in copies if copy.name not in (unreachable or ())}
+    answers = {**(unreachable or {}), **ThreadedWorkers().work(asking, ASKING_SECONDS)}
+    for name, answer in answers.items():
+        if isinstance(answer, CopyState) and answer.breaks:
+            answers[name] = replace(answer, breaks=naming_last_states(answer.breaks, cluster, wiring.access))
+    by_name = {copy.name: copy for copy in promise_of(cluster).copies}
+    problems = present_problems(wiring.access.state_directory, cluster.name, now)
+    journal = RunJournal(wiring.access.state_directory, cluster.name, LocalDisk(), cluster.places)
+    memory = journal.load()
+    statuses = [
+        _with_attempts(copy_status(by_name[name], answers[name], problems.get(name, "")), memory.of(name))
+        for name in cluster.places
+    ]
+    newest = max((status.state.newest for status in statuses if status.state and status.state.newest), default=None)
+    next_start = None
+    has_run = any(copy.runs for copy in memory.copies.values())
+    if has_run:
+        plans = plans_of(promise, {copy.name: memory.of(copy.name) for copy in copies}, now)
+        next_start = min(plan.start for plan in plans.values())
+    elif newest is not None:
+        next_start = newest + promise.interval if promise.schedule is None else promise.schedule.after(newest)
+    unstarted = [] if is_own_run else unstarted_backups(cluster, wiring.access, newest, promise.interval)
+    timer = None if is_own_run else timer_note(cluster, wiring.access, newest, promise.interval)
+    is_timer_removed = timer is not None and timer.code == TIMER_REMOVED.code
+    if unstarted or is_timer_removed:
+        next_start = None
+    is_running = not is_own_run and journal.is_running
+    reports = read_reports(wiring.access.state_directory, cluster.name)
+    has_backed_up = has_run or bool(reports)  # a backup by hand leaves only its report
+    auth = read_auth_memory(wiring.access.state_directory, cluster.name)
+    is_observer = not (is_own_run or has_backed_up or unstarted or has_timer(cluster, wiring.access))
+    receivers, unresolved = _receivers(wiring.access)
+    broken = [problem.as_finding() for problem in unresolved if is_own_run or not (is_observer or problem.is_denied)]
+    states = [status.state for status in statuses if status.state is not None]
+    host = HostState(
+        setup=(*keys_on_host(cluster, wiring.access, states, now, is_observer=is_observer), *broken),
+        auth_change=None if auth is None else auth.change,
+        problems=(*unstarted, *problems_of_host(cluster, wiring.access.state_directory, memory, is_running=is_running)),
+        lacking=tuple(_lacking(copies)),
+        reports=reports,
+        is_running=is_running,
+        differences=read_differences(wiring.access.state_directory),
+        kept_changes={} if is_timer_removed else kept_changes(cluster, wiring.access.state_directory),
+        etcd=_etcd_health(cluster, wiring.access.state_directory),
+        accepted_codes=cluster.accept_warnings,
+        configured=_time_of_configuration(wiring.access),
+        is_observer=is_observer,
+    )
+    status = judge(cluster.name, promise, statuses, now, next_start, host)
+    lockout = [] if is_own_run else lockout_findings(cluster, wiring.access, now)
+    return replace(
+        status,
+        findings=(*status.findings, *([] if timer is None else [timer]), *lockout),
+        config=wiring.config,
+        has_alert=bool(receivers or unresolved) if wiring.access.configuration is not None else None,
+        undelivered=tuple(read_undelivered(wiring.access.state_directory, receivers)),
+    )
+
+
+def _etcd_health(cluster: Cluster, state: Path) -> EtcdHealth | None:
+    """Without the watch, a run still notes that etcd has not answered."""
+    health = read_etcd_health(state, cluster.name)
+    return health if cluster.watch or (health is not None and health.has_outage) else None
+
+
+def _time_of_configuration(access: Access) -> datetime | None:
+    with contextlib.suppress(OSError, errors.BackstayError):
+        return datetime.fromtimestamp(access.configuration_file().stat().st_mtime, UTC)
+    return None
+
+
+def kept_changes(cluster: Cluster, state: Path) -> dict[str, status_files.ArchiveReport]:
+    """What the runs of this host know about the changes in each repository; nothing without `keep_changes`."""
+    reports = {} if cluster.tier.changes is None else status_files.read_reports(state, cluster.name)
+    return {name: reports[name] for name in cluster.places if name in reports}
+
+
+def _receivers(access: Access) -> Resolved:
+    """Return the alert receivers. The variable may be among those that `deploy systemd` has saved for the units."""
+    if access.configuration is None:
+        return Resolved((), ())
+    variable = access.for_recovery(access.root).environment.get(VARIABLE)
+    try:
+        return resolve_receivers((variable,) if variable else access.configuration.receivers)
+    except ValueError:  # only the variable can be invalid
+        return Resolved((), ())
+
+
+def problems_of_host(cluster: Cluster, state: Path, memory: RunMemory, *, is_running: bool) -> tuple[Problem, ...]:
+    """The open problems in the state directory that no repository shows."""
+    return host_problems(state, cluster.name, cluster.plain_copies, memory.source_problem, is_running=is_running)
+
+
+def _lacking(copies: Sequence[ConfiguredCopy]) -> list[Finding]:
+    """The companions that the next backup would lack, and the keys that the archive lacks."""
+    archived = (copy.settings for copy in copies if isinstance(copy, RepositoryCopy) and copy.settings.has_archive)
+    changed = {path for settings in archived for path in changed_keys(settings, (ENCRYPTION,))}
+    evidence = "it has changed, and no backup has it yet"
+    return [*lacking_files(copies[0].settings), *(KEYS_CHANGED.at(path, evidence) for path in sorted(changed))]
+
+
+def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
+    """`copy` with the runs of this host. Failed runs are no longer a finding when somebody has made a backup after them."""
+    own = (run for run in memory.runs if run.ended > run.started or not run.good)  # others' backups have no duration
+    copy = replace(copy, runs=tuple(sorted(own, key=lambda run: run.started, reverse=True)))
+    if memory.problem in (RUN_KILLED.code, CORRUPT):  # each has a finding of its own
+        return copy
+    last = max((run.started for run in memory.runs), default=None)
+    newest = copy.state.newest if copy.state is not None else None
+    if last is None or not memory.failures or (newest is not None and newest > last):
+        return copy
+    return replace(copy, attempts=FailedAttempts(count=memory.failures, time=last, code=memory.problem))
+
+
+def _asking(copy: ConfiguredCopy) -> Callable[[], CopyState]:
+    def ask() -> CopyState:
+        with copy.open() as address:
+            return address.state(SystemClock().now())
+
+    return ask
+
+
+def copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_problem: str = "") -> CopyStatus:
+    """A configured copy with its state, or with the error of reading it."""
+    if isinstance(answer, errors.BackstayError):
+        return CopyStatus(
+            name=copy.name, form=copy.form.value, location=copy.location, place=copy.place, state=None, failure=answer
+        )
+    return CopyStatus(
+        name=copy.name,
+        form=copy.form.value,
+        location=copy.location,
+        place=copy.place,
+        state=answer,
+        archive_problem=archive_problem,
+    )

@@ -1,0 +1,55 @@
+"""The troubles of the places to which this host has saved backups without a backstay.toml, for `doctor`."""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.backups.agent.status import ClusterStatus, judge
+from backstay.backups.agent.status_findings import COPY_UNREACHABLE
+from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import advice
+from backstay.history.last_backups import LastBackup
+from backstay.host import Host
+from backstay.host.silent_mounts import is_below
+from backstay.jobs.status.plain import read_plain_status
+from backstay.jobs.status.repository import read_status, unconfigured_copy
+from backstay.repository.object_names import DESCRIPTION
+from backstay.resolve.repositories import Access
+from backstay.runtime import file_status
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.workers import outcome
+from backstay.telemetry import SilentReporter
+
+
+def remembered_troubles(last_backups: Iterable[LastBackup], access: Access, host: Host) -> tuple[Finding, ...]:
+    """The troubles that `status` shows for the place of each of this host's `last_backups`."""
+    return tuple(finding for last in last_backups for finding in _troubles(last, access, host))
+
+
+def _troubles(last: LastBackup, access: Access, host: Host) -> Iterator[Finding]:
+    folder = Path(last.location.removeprefix("file://"))
+    if not folder.is_absolute():  # the options and the credentials of a remote storage are not remembered
+        check = advice("check it with `backstay status REPO`, or name it in backstay.toml")
+        finding = COPY_UNREACHABLE.at(last.location, "it was not read, because no backstay.toml names it", remedy=check)
+        yield replace(finding, severity=Severity.NOTE)
+        return
+    statuses = outcome(lambda: _read(folder, last.cluster, access, host))
+    if isinstance(statuses, errors.BackstayError):
+        statuses = [judge(last.cluster, None, [unconfigured_copy(str(folder), statuses)], SystemClock().now())]
+    forget = f"mount it; if you no longer use it, delete the directory {last.path.parent if last.path else ''}"
+    for finding in (finding for status in statuses for finding in status.troubles):
+        yield replace(finding, remedy=forget) if finding.code == COPY_UNREACHABLE.code else finding
+
+
+def _read(folder: Path, cluster: str, access: Access, host: Host) -> list[ClusterStatus]:
+    if is_below(folder, host.silent_mounts()):
+        raise errors.StorageUnreachable("the server of its file system does not answer")
+    statuses = []
+    if file_status.exists(folder / DESCRIPTION):
+        statuses = read_status(str(folder), cluster, access, SilentReporter()).clusters
+    elif file_status.is_dir(folder):
+        statuses = read_plain_status(str(folder), cluster, access)
+    if not statuses:
+        raise errors.SourceNotFound("this host has saved backups there, but they are gone")
+    return statuses

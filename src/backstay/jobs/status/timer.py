@@ -1,0 +1,99 @@
+"""Notes that the systemd timer of this host was removed, or is slower than the one that `deploy` would write today."""
+
+import os
+import re
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from backstay.backups.deploy.deployment import deployment_name
+from backstay.backups.deploy.systemd_install import UNITS
+from backstay.config.model import Cluster
+from backstay.durable.state_directory import StateDirectory
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, advice, suggest
+from backstay.resolve.repositories import Access
+lazy from backstay.jobs.deploy.deployments import deployment_from
+
+TIMER_REMOVED = declare(
+    "timer-removed",
+    Severity.NOTE,
+    "The timer of this host was removed. Unless something else starts the runs, no further backup is made.",
+    "to make backups again, run `sudo backstay deploy systemd --start`",
+)
+TIMER_SLOW = declare(
+    "timer-slow",
+    Severity.NOTE,
+    "The timer of this host was written by an earlier release, or for other settings, and starts the runs too rarely. "
+    "Backups may be late, and etcd may forget a deleted namespace before a run saves it.",
+    "run `sudo backstay deploy systemd --start`",
+)
+_PERIOD = re.compile(r"^OnCalendar=(?:\*-\*-\* \*:(?:0/(\d+)|\*):00(?: UTC)?|(hourly))$", re.MULTILINE)
+
+
+def has_timer(cluster: Cluster, access: Access) -> bool:
+    """Whether this host has a timer for `cluster`. Every user can see that."""
+    return any(map(os.path.lexists, _timers(cluster, access)))
+
+
+def timer_period(cluster: Cluster, access: Access, *, is_maintainer: bool) -> timedelta | None:
+    """Return the time between two starts of this host's timer, or None if it has none or the period is unknown."""
+    own, packaged = _timers(cluster, access)
+    if is_maintainer:
+        minutes = _minutes_of(own.with_stem(f"{own.stem}-maintain"))
+    elif os.path.lexists(packaged):
+        drop_ins = (own.with_name(f"{name}.d") for name in (packaged.name, "backstay@.timer"))
+        minutes = None if any(map(os.path.exists, drop_ins)) else _minutes_of(packaged)
+    else:
+        minutes = _minutes_of(own)
+    return None if minutes is None else timedelta(minutes=minutes)
+
+
+def _timers(cluster: Cluster, access: Access) -> tuple[Path, Path]:
+    """The timer that `deploy systemd` writes, and the link that enables the one of the packages."""
+    units = access.root / UNITS
+    return (
+        units / f"{deployment_name(cluster.name)}.timer",
+        units / f"timers.target.wants/backstay@{cluster.name}.timer",
+    )
+
+
+def timer_note(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> Finding | None:
+    """Cron or another host may have taken over. So a removal is no news if the `newest` backup is a whole `interval` later."""
+    own, packaged = _timers(cluster, access)
+    if os.path.lexists(packaged):
+        return None
+    if os.path.exists(own):
+        return _slowness(own, cluster, access)
+    traces = (StateDirectory(access.state_directory).removed_units / timer.name for timer in (own, packaged))
+    times = [datetime.fromtimestamp(trace.stat().st_mtime, UTC) for trace in traces if os.path.exists(trace)]
+    if not times or (newest is not None and newest > max(times) + interval):
+        return None
+    remedy = advice("to install it again, {}", _deploy_again(cluster, access))
+    return TIMER_REMOVED.at("this host", "its timer was removed", remedy=remedy)
+
+
+def _slowness(timer: Path, cluster: Cluster, access: Access) -> Finding | None:
+    installed = _minutes_of(timer)
+    if installed is None or access.configuration is None:
+        return None
+    wanted = deployment_from(access.configuration, cluster).timer_minutes
+    if installed <= wanted:
+        return None
+    evidence = f"starts every {installed} min, but should every {wanted} min"
+    return TIMER_SLOW.at(timer.name, evidence, remedy=_deploy_again(cluster, access))
+
+
+def _minutes_of(timer: Path) -> int | None:
+    """Return the period of a timer, or None if it does not exist or an operator has given it another calendar."""
+    with suppress(OSError, ValueError):
+        if (found := _PERIOD.search(timer.read_text(encoding="utf-8"))) and not os.path.exists(f"{timer}.d"):
+            return 60 if found[2] else int(found[1] or 1)
+    return None
+
+
+def _deploy_again(cluster: Cluster, access: Access) -> str:
+    has_several = access.configuration is not None and len(access.configuration.clusters) > 1
+    if has_several:
+        return advice("run `{}`", suggest(OWN, "sudo backstay deploy systemd {} --start", cluster.name))
+    return advice("run `sudo backstay deploy systemd --start`")

@@ -1,0 +1,207 @@
+"""Moves a repository to another location: the job of `backstay copy --switch`.
+
+1. Copy and verify everything without a lock, so that the timer keeps running.
+2. Wait for the commands and runs on this host that are changing the repository, and make later ones wait.
+3. Copy what has arrived meanwhile, leave the forwarding note, and check once more. A command on another host checks for the note
+   after its change, so either the last check copies that change or the command reports the move.
+4. Edit the current backstay.toml, and save the credentials.
+
+The backups at the source are never modified. If the command is killed at any step, running it again finishes the move.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, replace
+
+from backstay import errors
+from backstay.backups.agent.journal import RunJournal
+from backstay.backups.copy.plan import CopyPlan
+from backstay.backups.copy.transfer import CopyReport
+from backstay.backups.copy.verified_copy import VerifiedCopy
+from backstay.backups.create.host_state import StateOfCopy
+from backstay.blobs.interface import BlobStore
+from backstay.crypto.signatures import SigningKey
+from backstay.durable import LocalDisk
+from backstay.jobs.switch.configuration import Move, revalidate, timer_credentials, write_location
+from backstay.repository import object_names
+from backstay.repository.notes.forwarding import put_forwarding, read_forwarding, remove_forwarding
+from backstay.repository.notes.turns import TurnNotes
+from backstay.repository.repository import Repository
+from backstay.repository.trust.rewrap import RewrapPlan, plan_rewrap, rewrap, slot_names
+from backstay.repository.trust.update import hosts_with_backups
+from backstay.resolve.change_lock import blocking_changes
+from backstay.resolve.forwarding import report_forwarding
+from backstay.resolve.repositories import Access, full_location, state_of
+from backstay.runtime.clock import SystemClock
+from backstay.telemetry import Progress, Reporter
+
+_UNLOCKED_UPDATES = 3
+"""A backup that arrives during the first update can take long to copy too, which must not delay the timer either."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SwitchReport:
+    """The result of a switch. The plan in `copy` covers all updates."""
+
+    copy: CopyReport
+    repaired: Sequence[str]
+    damage: Sequence[str]
+    """The objects that are corrupt or missing at both locations."""
+    kept_slots: int
+    """The number of slots of removed recipients that the new storage did not delete."""
+    note_failure: str
+    """Why the old location has no forwarding note; empty if it has one."""
+    unsaved: Sequence[str]
+    """The variables that the timer needs, but that this command could not save."""
+    backup_hosts: Sequence[str]
+    """The labels of the hosts that take backups, which may include this host."""
+    other_hosts: Sequence[str]
+    """The labels of all other hosts that may write to the repository."""
+
+
+class Switch:
+    """One move of the repository `source` to `target`. `access` has the credentials of the target."""
+
+    def __init__(
+        self, move: Move, source: Repository, target: BlobStore, access: Access, reporter: Reporter, progress: Progress
+    ) -> None:
+        self._move = move
+        self._source = source
+        self._access = access
+        self._reporter = reporter
+        self._progress = progress
+        self._copy = VerifiedCopy(target, progress)
+        self._full_location = full_location(move.location, access)
+        self._source_state = state_of(access, source)
+        self._target_state = StateOfCopy(self._source_state.original, target.location)
+        self._journals = [RunJournal(access.state_directory, name, LocalDisk()) for name in sorted(move.clusters)]
+
+    def copy(self) -> CopyReport:
+        """Copy and verify the repository without a lock. Raises the errors of `VerifiedCopy.update`."""
+        note = read_forwarding(self._source)
+        if note is not None and note.location != self._full_location and not self._move.is_done:
+            report_forwarding(self._source)  # not the note of an interrupted attempt, or one that this command removes
+        for _ in range(_UNLOCKED_UPDATES - 1):
+            self._update()
+        return self._update()
+
+    def commit(self) -> SwitchReport:
+        """Copy the latest changes and switch. Raises the errors of `copy`, `revalidate` and `timer_credentials`."""
+        self._progress.finish()
+        with self._locks():
+            move = revalidate(self._move)
+            credentials = timer_credentials(move, self._access)
+            self._update()
+            with self._forwarding() as note_failure:
+                report = self._update()
+                kept_slots = self._prepare_target(report)
+                write_location(move)
+            # The file comes first: a repository's own credentials follow its name, and the old location would refuse them.
+            self._progress.finish()
+            for one in credentials:
+                one.save(self._reporter)
+        own = self._signing_key()
+        writers = (writer for writer in report.target.trust.writers if writer.revoked is None)
+        return SwitchReport(
+            copy=replace(report, plan=_total(self._copy.plans)),
+            repaired=self._copy.repaired,
+            damage=self._copy.damage,
+            kept_slots=kept_slots,
+            note_failure=note_failure,
+            unsaved=tuple(dict.fromkeys(name for one in credentials for name in one.unsaved)),
+            backup_hosts=self._backup_hosts(report),
+            other_hosts=[writer.label for writer in writers if own is None or writer.key != own.public],
+        )
+
+    def _update(self) -> CopyReport:
+        if self._move.is_done:
+            return self._copy.update(self._source)
+        # This host records the copy before it writes the first object, so that an unfinished copy does not look like a rollback.
+        return self._copy.update(self._source, lambda: self._target_state.pin(self._source.description.root))
+
+    @contextmanager
+    def _locks(self) -> Iterator[None]:
+        """Hold all locks. The run locks are taken last, so that the timer keeps running while this command waits for the others."""
+        with ExitStack() as stack:
+            self._lock_runs(stack, is_maintainer=True)
+            stack.enter_context(blocking_changes(self._source, self._access, self._reporter))
+            self._lock_runs(stack, is_maintainer=False)
+            yield
+
+    def _lock_runs(self, stack: ExitStack, *, is_maintainer: bool) -> None:
+        for journal in self._journals:
+            try:
+                stack.enter_context(journal.lock(is_maintainer=is_maintainer))
+            except errors.RunAtWork:
+                self._reporter.note("waiting for another run on this host to end")
+                stack.enter_context(journal.lock(is_maintainer=is_maintainer, waits=True))
+
+    @contextmanager
+    def _forwarding(self) -> Iterator[str]:
+        """Leave the forwarding note, and remove it if the block fails. Yields the reason if the note could not be stored."""
+        if self._move.is_done:
+            yield ""
+            return
+        failure = self._leave_note()
+        try:
+            yield failure
+        except BaseException:
+            with suppress(errors.BackstayError):
+                remove_forwarding(self._source)
+            raise
+
+    def _leave_note(self) -> str:
+        key = self._signing_key()
+        if key is None:
+            return "this host has no key to sign it"
+        try:
+            put_forwarding(self._source, self._full_location, key, SystemClock().now())
+        except errors.BackstayError as problem:
+            return str(problem)
+        return ""
+
+    def _prepare_target(self, report: CopyReport) -> int:
+        """Prepare the target and this host for backups there. Returns the number of outdated slots that could not be deleted."""
+        kept_slots = _remove_former_slots(self._source, report.target)
+        remove_forwarding(report.target)
+        for name in self._copy.damage:
+            if object_names.is_run(name) or object_names.slot_kind(name):
+                report.target.damage_reports.add(name)
+        if not self._move.is_done:
+            self._target_state.see_copy(self._source_state, report.catalogue)
+        for journal in self._journals:  # the archive needs a backup of this host in the copy
+            journal.request_while_locked()
+        return kept_slots
+
+    def _signing_key(self) -> SigningKey | None:
+        for state in (self._source_state, self._source_state.maintainer):
+            if state.has_signing_key():
+                return state.signing_key()
+        return None
+
+    def _backup_hosts(self, report: CopyReport) -> list[str]:
+        """Return the hosts that have taken a backup, and the hosts whose heartbeat shows that they are standing by."""
+        hosts = hosts_with_backups(report.target, report.catalogue)
+        with suppress(errors.BackstayError):
+            for cluster in self._move.clusters:
+                hosts += TurnNotes(self._source, cluster).read_heartbeats()
+        return list(dict.fromkeys(hosts))
+
+
+def _remove_former_slots(source: Repository, copy: Repository) -> int:
+    """Delete the slots of former recipients that only `copy` still has. Returns how many of them had to stay.
+
+    A copy does not delete objects, so a key that was replaced after its slots were copied would open the backups again.
+    """
+    in_source = set(slot_names(source))
+    stale = tuple(name for name in plan_rewrap(copy, copy.trust.recipients).stale if name not in in_source)
+    return len(rewrap(copy, RewrapPlan(0, (), stale)).kept)
+
+
+def _total(plans: Sequence[CopyPlan]) -> CopyPlan:
+    return replace(
+        plans[-1],
+        missing=tuple({blob.name: blob for plan in plans for blob in plan.missing}.values()),
+        present=plans[0].present,
+        points=sum(plan.points for plan in plans),
+    )

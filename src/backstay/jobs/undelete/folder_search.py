@@ -1,0 +1,183 @@
+"""Finds the last state in which some objects were whole, in a folder of snapshots and in the running etcd."""
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, suppress
+from dataclasses import dataclass, replace
+from datetime import datetime
+from functools import cache, partial
+from itertools import chain, takewhile
+from pathlib import Path
+from weakref import WeakKeyDictionary
+
+from backstay.backups.folder.timestamps import UnclearDate, dated
+from backstay.backups.plain.file_names import record_name
+from backstay.backups.plain.metadata_file import is_extra
+from backstay.jobs.undelete.recent_losses import RecentLosses
+from backstay.kube.history.accidents import Accident, accidents
+from backstay.kube.history.losses import Loss, Losses, Present, Scope
+from backstay.kube.history.revocations import revoked_before
+from backstay.kube.history.whole_state import Gap, StateChoice, WholeState
+from backstay.kube.objects import Objects
+from backstay.resolve.legacy_history import modification_time
+from backstay.resolve.point_in_time import file_of_opened
+from backstay.resolve.recent_history import RecentHistory
+from backstay.runtime.closeable import Closing
+from backstay.text.values import Revision
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _File:
+    """An open snapshot, and the one after it."""
+
+    objects: Objects
+    path: Path
+    saved: datetime
+    is_extra: bool
+    next: _File | None
+
+    @property
+    def backups_since(self) -> int:
+        """How many later files are no extra backups."""
+        count = 0
+        later = self.next
+        while later is not None:
+            count += not later.is_extra
+            later = later.next
+        return count
+
+
+class FolderSearch(Closing):
+    """Searches one folder. `older` lists the files before `newest`, newest first. The `at` of a state is a revision."""
+
+    def __init__(
+        self,
+        newest: Objects,
+        older: Callable[[], Sequence[Path]],
+        open_file: Callable[[Path], AbstractContextManager[Objects]],
+        history: RecentHistory,
+    ) -> None:
+        self._newest = _describe(newest, None)
+        self._older = cache(older)
+        self._open_file = open_file
+        self._history = history
+        self._recent = RecentLosses(history)
+        self._files: WeakKeyDictionary[Losses, _File] = WeakKeyDictionary()
+        self._opened = ExitStack()
+
+    def choose(self, scope: Scope, present: Present) -> StateChoice:
+        """The newest file that has something lost. An older deletion that nobody has named may be deliberate."""
+        file = self._newest
+        newest = self._choose_in(file, scope, present)
+        if newest.accident or newest.likely.passed_over:
+            return newest
+        newest_revision = file.objects.revision
+        for path in self._older():
+            with ExitStack() as opened:
+                file = _describe(opened.enter_context(self._open_file(path)), file)
+                choice = self._choose_in(file, scope, present)
+                if choice.accident is not None:
+                    self._opened.enter_context(opened.pop_all())
+                    is_clear = choice.accident.is_named or not file.backups_since
+                    both = (replace(newest.likely, at=str(newest_revision)), choice.likely)
+                    return replace(choice, alternatives=() if is_clear else both)
+                if not file.backups_since:  # only extra backups are newer
+                    newest = choice
+                    newest_revision = file.objects.revision
+        return newest
+
+    def choose_for_comparison(self, scope: Scope, present: Present) -> StateChoice:
+        """Like `choose`. Without a deletion, that is the last scheduled file, which already shows the changes since."""
+        return self.choose(scope, present)
+
+    def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
+        """As `choose`, but the search ends at the newest file if that has `scope`: a copy undoes no old deletion."""
+        if Losses(self._newest.objects, scope).has_scope():
+            return self._choose_in(self._newest, scope, present)
+        return self.choose(scope, present)
+
+    def accidents(self, scope: Scope, present: Present, sought: Collection[bytes]) -> Iterator[Accident]:
+        """The accidents in and after the newest file, newest first, that have hit one of the `sought` keys."""
+        found = accidents(self._losses(self._newest, Losses(self._newest.objects, scope), scope, present))
+        return (accident for accident in found if not accident.versions.keys().isdisjoint(sought))
+
+    def backups_since(self, loss: Loss) -> int:
+        """How many files that are no extra backups were saved since a loss of this search."""
+        if self._recent.is_own(loss.losses):
+            return 0
+        file = self._files[loss.losses]
+        return file.backups_since + (loss.revision < file.objects.revision and not file.is_extra)
+
+    def state_before(self, accident: Accident) -> WholeState:
+        """The last state before an accident of this search."""
+        first = accident.first
+        file = self._files[first.losses]
+        is_file = first.revision == file.objects.revision and not self._recent.is_own(first.losses)
+        return WholeState(
+            at="" if is_file and file.next is None else str(first.revision),
+            time=None,
+            backup_time=file.saved,
+            file=str(file.path),
+            accident=str(accident),
+            accident_time=accident.time,
+            recent_source="" if is_file else self._recent.source_of(first),
+            gap=self._gap_after(first.losses, file) if first.is_in_gap else None,
+            revoked=revoked_before(accident),
+            newer=self._recent.lost_objects(accident.newer_versions(), _name),
+        )
+
+    def close(self) -> None:
+        self._opened.close()
+
+    def _choose_in(self, file: _File, scope: Scope, present: Present) -> StateChoice:
+        """The state before the last accident in or after a file, or else the file."""
+        stored = Losses(file.objects, scope, is_extra=file.is_extra)
+        found = list(accidents(self._losses(file, stored, scope, present)))
+        accident = next(iter(found), None)
+        if accident is not None and not accident.is_named and self.backups_since(accident.first) > file.backups_since:
+            accident = None  # a deletion before the backup may have been deliberate
+        if accident is None:
+            gap = self._gap_after(stored, file)
+            state = WholeState(at="", time=None, backup_time=file.saved, file=str(file.path), gap=gap)
+        else:
+            state = self.state_before(accident)
+        chosen = file.objects if accident is None else accident.state_before
+        passed_over = self._recent.passed_over(found, chosen, present, _name)
+        return StateChoice(likely=replace(state, passed_over=passed_over), accident=accident)
+
+    def _losses(self, file: _File, stored: Losses, scope: Scope, present: Present) -> Iterator[Loss]:
+        later = self._recent.after(stored, scope, partial(Losses.since_end, present=present))
+        within = self._recent.within(stored, Revision(max(1, file.objects.source.compact_revision)))
+        for loss in chain(later, takewhile(lambda _: not self._recent.is_abandoned(stored), within)):
+            self._files[loss.losses] = file
+            yield loss
+
+    def _gap_after(self, losses: Losses, file: _File) -> Gap | None:
+        if self._recent.continues(losses):
+            return None
+        since = self._recent.time_of(losses) or file.saved
+        if file.next is None:
+            return Gap(since=since, why=self._history.why_missing)
+        return Gap(since=since, until=file.next.saved, why="no backup has them")
+
+
+def _name(loss: Loss) -> str:
+    return str(loss.revision)
+
+
+def _describe(objects: Objects, later: _File | None) -> _File:
+    path = file_of_opened(objects)
+    return _File(objects=objects, path=path, saved=_saved_time(path), is_extra=_is_extra(path), next=later)
+
+
+def _is_extra(file: Path) -> bool:
+    with suppress(OSError):
+        return is_extra(file.with_name(record_name(file.name)).read_bytes())
+    return False
+
+
+def _saved_time(file: Path) -> datetime:
+    """A copy has a new modification time, so an earlier time in its name counts."""
+    modified = modification_time(file)
+    with suppress(UnclearDate):
+        return min(modified, dated(file.name, modified).time)
+    return modified

@@ -1,0 +1,72 @@
+"""The extra backups with which `kube restore` saves etcd's history before it searches or asks, and then its result."""
+
+import os
+from collections.abc import Callable
+from datetime import datetime
+
+from backstay import errors
+from backstay.backups.create.create import BackupTarget, create_backup
+from backstay.backups.create.live_snapshot import ReadCluster
+from backstay.backups.create.settings import BackupOptions, BackupSettings
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.jobs.backup.manual_backup import BackupRequest, ManualBackup
+from backstay.repository.archive.timeline import State
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.extra_backups import extra_backups
+from backstay.repository.points.selection import LATEST, choose_point
+from backstay.repository.repository import Repository
+from backstay.resolve.repositories import opened_repository, state_of
+from backstay.resolve.sources import Sources, find_repository
+from backstay.runtime.clock import SystemClock
+from backstay.sources.repository.open import open_state
+from backstay.sources.source import Source
+from backstay.telemetry import Progress, SilentReporter
+
+IsSameEtcd = Callable[[Source], bool]
+"""Whether a backup is of the etcd that the snapshot is of."""
+
+
+def back_up_history(
+    snapshot: ReadCluster, taken: datetime, source: str, sources: Sources, is_same: IsSameEtcd, progress: Progress
+) -> str:
+    """Store `snapshot` in the repository `source`. Returns why it does not belong there; empty if it is stored.
+
+    Raises the errors of opening the repository, and of `create_backup`.
+    """
+    if (found := find_repository(source, sources.access)) is None:
+        return f"`{source}` is not a repository"
+    location, _, access = found
+    with opened_repository(location, access, SilentReporter()) as repository:
+        newest = choose_point(repository, read_catalogue(repository).of_cluster(sources.cluster), LATEST)
+        request = BackupRequest(
+            location=location, cluster=newest.cluster, connection=sources.connection, ask_password=sources.complete
+        )
+        settings = ManualBackup(request, access, SilentReporter()).settings
+        if obstacle := _obstacle(repository, newest, settings, is_same):
+            return obstacle
+        target = BackupTarget(repository, state_of(access, repository), settings, SystemClock(), os.urandom)
+        create_backup(target, snapshot, BackupOptions(began=taken, is_extra=True), progress)
+    return ""
+
+
+def ends_with_extra_backup(source: str, sources: Sources) -> bool:
+    """Whether `source` is a repository whose newest backup is an extra one. Raises the errors of opening it."""
+    if (found := find_repository(source, sources.access)) is None:
+        return False
+    location, _, access = found
+    with opened_repository(location, access, SilentReporter(), read_only=True) as repository:
+        return bool(extra_backups(repository, read_catalogue(repository).of_cluster(sources.cluster)[-1:]))
+
+
+def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings, is_same: IsSameEtcd) -> str:
+    """Nobody has asked for this backup, and it becomes `latest`. So it must be of the same etcd, and as complete."""
+    if newest.of_kind(ObjectClass.COMPANIONS) and not settings.companions:
+        return "the last backup has companions, and no backstay.toml names them for this etcd"
+    try:
+        with open_state(repository, State(newest)) as backup:
+            return "" if is_same(backup) else "the last backup is of another etcd"
+    except errors.KeyUnavailable:
+        if settings.configured is None:
+            raise
+        return ""  # another host has made it, and backstay.toml says that this etcd belongs here

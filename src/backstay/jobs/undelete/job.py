@@ -1,0 +1,286 @@
+"""One `kube restore`: chooses the state, plans, and carries the plan out. The command shows and confirms in between."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.durable.room import using_reserve
+from backstay.durable.state_directory import StateDirectory
+from backstay.errors.known_values import current_shell
+from backstay.errors.suggest import advice, fragment
+from backstay.jobs.backup.host_cleanup import UNDO_KEPT_FOR, remove_old_restore_files
+from backstay.jobs.undelete.caller import Caller
+from backstay.jobs.undelete.request import RestoreRequest
+from backstay.jobs.undelete.selection_restore import OpenState, SelectionRestore
+from backstay.jobs.undelete.state_finder import ChosenState, StateFinder
+from backstay.jobs.undelete.state_read import StateRead
+from backstay.jobs.undelete.undo import EarlierUndo, earlier_undos, undo_command
+from backstay.jobs.undelete.whole_accident import covers, has_all, may_widen, steps_beyond, widened
+from backstay.kube.api_server import ApiServer, Served, read_access
+from backstay.kube.api_server.kubeconfig import kubeconfig_to_name
+from backstay.kube.api_server.watchdog import WatchedApiServer
+from backstay.kube.export.references import Reference
+from backstay.kube.patches.patch_file import Patch, read_patches
+from backstay.kube.resource_arguments import warn_if_absent
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.namespace_copy import NamespaceCopy
+from backstay.kube.restore.related_objects import referred_objects
+from backstay.kube.restore.restore import Restore
+from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.safe_access import text
+from backstay.resolve.host_root import host_root
+from backstay.resolve.known_keys import KnownKeys
+from backstay.resolve.point_in_time import period_of_opened
+from backstay.telemetry.details import tell_detail
+from backstay.text.escapes import escaped
+
+
+@contextmanager
+def open_job(request: RestoreRequest, caller: Caller, environment: Mapping[str, str]) -> Iterator[RestoreJob]:
+    """Connect to the API server, and choose and open the state. Raises the errors of both, and `SourceUnclear`."""
+    patches = tuple(patch for file in request.patch_files for patch in read_patches(file))
+    root = host_root(environment)
+    if request.kubeconfig is None and current_shell().user and "KUBECONFIG" in environment:
+        # sudo removes the variable from our next commands.
+        request = replace(request, kubeconfig=kubeconfig_to_name(environment, root))
+    access = read_access(environment, file=request.kubeconfig, context=request.context, root=root)
+    with WatchedApiServer(access, environment) as api, ExitStack() as opened:
+        with caller.reporter.waiting("asking the API server"):
+            api.require_answer()
+        yield RestoreJob(request, patches, caller, api, opened)
+
+
+class Planned(NamedTuple):
+    """A plan, and what carries it out."""
+
+    selection: SelectionRestore
+    restore: Restore
+    plan: Plan
+
+
+class RestoreJob:
+    """Call `plan`, `carry_out` and `finish`, in this order. A dry run only plans.
+
+    In between, a person may `choose` the `whole` plan instead.
+    """
+
+    _selection: SelectionRestore
+    _restore: Restore
+
+    def __init__(
+        self, request: RestoreRequest, patches: tuple[Patch, ...], caller: Caller, api: ApiServer, opened: ExitStack
+    ) -> None:
+        self._request = request
+        self._patches = patches
+        self._caller = caller
+        self._reporter = caller.reporter
+        self._opened = opened
+        self.api = api
+        self._served = Served(api)
+        self._served.require_cluster()
+        self._living = Living(api, self._served, request.namespace)
+        self._typed = replace(request.kube, known_keys=KnownKeys(request.kube.sources, request.source))
+        self._finder = StateFinder(caller, self._typed, request.source, request.cluster_options(), request.copy_options)
+        self.choice = self._choose_state(opened)
+        self._finder.refuse_doubtful(self.choice)
+        self.state = self._open(self.choice)
+        self._reminder = opened.enter_context(ExitStack())
+        self.whole: Planned | None = None
+        """The restore of the whole accident, if a person can choose it and it does more than the selection."""
+        self.undo_command = ""
+        """Puts back what `carry_out` has replaced or deleted."""
+        self.earlier_undos: list[EarlierUndo] = []
+        self._has_written = False
+
+    @property
+    def copy(self) -> NamespaceCopy | None:
+        """The copy of a namespace that is restored, after `plan`."""
+        return self._selection.copy
+
+    @property
+    def has_person(self) -> bool:
+        """Whether somebody at a terminal can choose a plan."""
+        return self._caller.choose is not None and not self._caller.dry_run
+
+    @property
+    def namespace(self) -> str | None:
+        """The namespace that the user has selected."""
+        return self._request.namespace
+
+    def plan(self) -> Plan | None:
+        """The plan of the selection; None, after a warning, if the state has nothing that the user has asked for.
+
+        Raises the errors of `Restore.plan`, and `NamespaceEnding`.
+        """
+        request = self._request
+        if request.to_namespace and warn_if_absent([self.state.objects], (), request.namespace, self._reporter):
+            return None
+        with self._reporter.waiting("reading the selected objects"):
+            self._selection = SelectionRestore(request, self.state, self._patches, self.api, self._living)
+        self._reminder.enter_context(self.state.name.named_in_advice())
+        self._restore = self._selection.new_restore()
+        if not self._caller.dry_run:
+            with self._reporter.waiting("waiting until deleted namespaces are gone"):
+                self._restore.wait_for_namespaces()
+        with self._reporter.waiting("comparing with the cluster"):
+            plan = self._restore.plan()
+        if not plan.steps and not plan.added and self._warn_of_empty_selection():
+            return None
+        with self._reporter.waiting("looking for the rest of the accident"):
+            wider = self._widen(plan)
+            if self.has_person:
+                self.whole = self._plan_whole(plan, wider)
+        if any(map(_is_untouched_claim, plan.of(Action.KEEP))):
+            self._reporter.note("the PersistentVolumeClaim still has its volume; etcd does not store the files in it")
+        if not plan.changes_cluster and plan.is_complete and not (plan.outside or plan.unrelated):
+            self._note_period()
+        return plan
+
+    def choose(self, plan: Plan, *, takes_all: bool) -> Plan:
+        """The plan that a person has chosen: the `whole` one, or that of the selection without what the whole one adds."""
+        if self.whole is not None and takes_all:
+            self._selection, self._restore, plan = self.whole
+            self.state = self._selection.state
+        elif self.whole is not None:
+            offered = {step.reference for step in self.whole.plan.writing}
+            for step in plan.of(Action.CONFLICT):
+                step.is_declined = step.reference in offered
+        plan.is_chosen = True
+        return plan
+
+    def abandoned_plan(self) -> Plan:
+        """What is missing after `NamespaceEnding`."""
+        return self._restore.abandoned_plan()
+
+    def carry_out(self, plan: Plan) -> None:
+        """Save what `plan` replaces, write it, and record in it what has happened and what else is missing."""
+        self._prepare(plan)
+        self._has_written = plan.changes_cluster
+        try:
+            with self._reporter.waiting(f"restoring {len(plan.attempted)} objects"):
+                self._restore.run(plan)
+        except KeyboardInterrupt:
+            way_back = advice("\nto undo what was replaced, run `{}`", self.undo_command) if self.undo_command else ""
+            raise errors.Interrupted(
+                "the restore was interrupted",
+                why="some objects are not restored yet",
+                next_step=advice("run the same command again to restore the others{}", way_back),
+            ) from None
+        accident = self.choice.whole_accident
+        restore = self.state.name.restore_at(accident.at if accident else "")
+        with self._reporter.waiting("looking for other missing objects"):
+            self._restore.find_other_losses(plan, accident, fragment("{}{}", restore, self._request.target_options))
+            if self._selection.request is self._request:
+                self._widen(plan)
+
+    def finish(self, plan: Plan) -> list[errors.BackstayError]:
+        """Back the result up. Returns the `remarks` of `ResultCheck`, and raises the errors of its `require_success`."""
+        if self._has_written and not self._request.into_other_cluster:
+            self._finder.save_result(self._living.present)
+        check = self._restore.result_check(plan)
+        check.require_success(plan)
+        self._reminder.close()  # the advice of a remark names another state
+        return list(check.remarks(plan))
+
+    def _choose_state(self, opened: ExitStack) -> ChosenState:
+        if self._request.missing_in is not None:
+            return self._finder.as_typed()
+        if self._request.into_other_cluster:
+            return self._finder.newest()
+        return opened.enter_context(
+            self._finder.for_restore(self._request.scope, self._living.present, self._request.selection)
+        )
+
+    def _open(self, choice: ChosenState) -> OpenState:
+        sources = choice.kube.with_other(choice.source, self._request.missing_in, self._reporter)
+        objects, later = self._opened.enter_context(sources)
+        name = StateRead(self._caller, choice.source, objects, self._typed, choice.kube.sources.at)
+        return OpenState(objects=objects, later=later, name=name, choice=choice)
+
+    def _widen(self, plan: Plan) -> SelectionRestore | None:
+        """Record in `plan` what else was deleted, and extend its printed commands to the objects that the selection refers to."""
+        plan.outside = []
+        plan.unrelated = []
+        plan.whole_command = ""
+        accident = self.choice.whole_accident
+        if accident is None or not may_widen(self._request):
+            return None
+        try:
+            plan.unrelated = self._restore.outside_objects(plan, accident)
+            selected = (step.stored for step in plan.steps if not step.is_left_out)
+            if not (outside := referred_objects(selected, plan.unrelated)):
+                return None
+            state = self.state
+            if not has_all(state.objects, outside):  # the accident has begun outside of the selection
+                kube = replace(self.choice.kube, sources=replace(self.choice.kube.sources, at=accident.at))
+                state = self._open(replace(self.choice, kube=kube))
+            request = widened(self._request, plan, outside, self._selection.replaceable)
+            selection = SelectionRestore(request, state, (), self.api, Living(self.api, self._served, None))
+            restore = selection.new_restore()
+            whole = restore.plan()
+        except errors.BackstayError as problem:  # a user may have rights in one namespace only
+            tell_detail(f"the rest of the accident cannot be planned: {problem.what}")
+            return None
+        if not (beyond := steps_beyond(plan, whole)) or not covers(whole, plan):
+            return None
+        plan.outside = beyond
+        planned = {step.reference for step in whole.steps if not step.is_withheld}
+        plan.unrelated = [obj for obj in plan.unrelated if Reference.to(obj.identity) not in planned]
+        plan.whole_command = whole.next_command or restore.same_command
+        if plan.next_command:
+            plan.next_command = plan.whole_command
+        if plan.other_losses is not None and not plan.unrelated:
+            plan.other_losses = plan.other_losses._replace(command=plan.whole_command)
+        return selection
+
+    def _plan_whole(self, named: Plan, wider: SelectionRestore | None) -> Planned | None:
+        if wider is None and not named.next_command:
+            return None
+        selection = wider or self._selection
+        restore = selection.new_restore()
+        plan = restore.plan(takes_all=True)
+        plan.outside = steps_beyond(named, plan) if wider else []
+        plan.unrelated = named.unrelated
+        return Planned(selection, restore, plan) if plan.changes_cluster else None
+
+    def _note_period(self) -> None:
+        if period := self.choice.period or period_of_opened(self.state.objects, self._caller.clock.now()):
+            self._reporter.note(period)
+
+    def _warn_of_empty_selection(self) -> bool:
+        """Returns whether the state lacks the very types or the namespace."""
+        wanted = self._selection.wanted
+        if warn_if_absent([self._selection.objects], wanted.resources, wanted.namespace, self._reporter):
+            self._note_period()
+            if not self.choice.period:
+                self._reporter.note(
+                    "another backup of this cluster may have the missing objects: run the same command with that backup as SOURCE"
+                )
+            return True
+        if wanted.labels is not None and wanted.missing_in is None:
+            self._reporter.warn(escaped(f"no selected object of the backup has the labels {self._request.selector}"))
+        return False
+
+    def _prepare(self, plan: Plan) -> None:
+        directory = StateDirectory(self.choice.kube.sources.access.state_directory).kube_restore
+        undo_file = directory / f"{self._caller.clock.now():%Y%m%dT%H%M%S.%fZ}.db"
+        remove_old_restore_files(directory)
+        cluster = self._request.cluster_options()
+        named = self._selection.named_for_replacement
+        self.earlier_undos = list(earlier_undos(plan, named, self._living, directory, cluster))
+        with using_reserve():
+            self._restore.prepare(plan, undo_file)
+        if plan.replaced:
+            self.undo_command = undo_command(plan, undo_file, cluster)
+            self._reporter.note(
+                f"the objects that are replaced or deleted are saved for {UNDO_KEPT_FOR.days} days, without encryption, "
+                f"in {directory}"
+            )
+
+
+def _is_untouched_claim(step: Step) -> bool:
+    """Who names a claim that nothing has happened to probably misses files."""
+    is_same = text(step.living, "metadata", "uid") == text(step.stored, "metadata", "uid")
+    return step.identity.kind == "PersistentVolumeClaim" and step.is_named and is_same

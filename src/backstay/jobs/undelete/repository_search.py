@@ -1,0 +1,571 @@
+"""Finds the last state of a repository in which some objects were whole: the answer to "what was just deleted or changed?".
+
+The search goes back from the running cluster, through etcd's own history, the archive and the backups. It groups the losses into
+accidents (`kube.history.accidents`).
+
+A loss counts even if the object is back by now. So a second run of a restore chooses the same state, and not an older accident.
+
+People delete an object that was created again badly, so that it can be restored. The last accident is then their own deletion. So
+the search goes on, and offers each earlier accident that has deleted another version of the same object.
+
+A scheduled or manual backup counts as a state that people have lived with. An extra backup does not: an accident has caused it, so
+it only supplies history.
+
+The search ends at the first backup that no available key decrypts (`repository.lineage.locked_backups`). It skips a locked extra
+backup, which another host may have made for any namespace, but only to find the exact state before a deletion that the user names.
+"""
+
+import difflib
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from functools import cached_property, partial
+from itertools import chain, cycle, dropwhile, pairwise, takewhile
+from pathlib import Path
+from weakref import WeakKeyDictionary
+
+from backstay import errors
+from backstay.errors.suggest import fragment
+from backstay.jobs.undelete.recent_losses import Comparison, RecentLosses
+from backstay.jobs.undelete.relevance import Relevance
+from backstay.kube.export.references import Reference
+from backstay.kube.history.accidents import Accident, BeyondHorizon, EarlierChanges, accidents, deletions_around
+from backstay.kube.history.losses import Horizon, Loss, Losses, Present, Scope
+from backstay.kube.history.revocations import revoked_before
+from backstay.kube.history.whole_state import Gap, LostObjects, StateChoice, Version, WholeState
+from backstay.kube.objects import Objects, Settings, open_objects
+from backstay.repository.archive.timeline import State, Timeline
+from backstay.repository.archive.windows import Window
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.lineage.locked_backups import key_needed, of_other_history
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.extra_backups import extra_backups
+from backstay.repository.points.selection import LATEST, choose_point
+from backstay.repository.repository import Repository
+from backstay.repository.retention.break_holds import has_most_keys_back, open_breaks
+from backstay.repository.retention.pins import explaining_sweeps, reserved
+from backstay.resolve.breaks import warn_of_breaks
+from backstay.resolve.point_in_time import live_state_name, name_within
+from backstay.resolve.recent_history import COMPACTED, RecentHistory
+from backstay.resolve.repositories import opened_repository
+from backstay.resolve.sources import Sources, find_repository
+from backstay.resolve.store_keys import decrypted
+from backstay.sources.repository.open import open_state
+from backstay.sources.repository.replaced_versions import ReplacedVersions
+from backstay.telemetry import Reporter
+from backstay.text.values import Revision
+
+_MOST_LISTED = 5
+
+
+class StateSearch:
+    """Searches one repository. Raises the errors of reading."""
+
+    def __init__(
+        self,
+        repository: Repository,
+        timeline: Timeline,
+        newest: State,
+        read: Callable[[State], Objects],
+        history: RecentHistory,
+        skipped: Sequence[Manifest] = (),
+        *,
+        has_unread_changes: bool = False,
+    ) -> None:
+        self.has_unread_changes = has_unread_changes
+        """Whether the archive has changes after `newest` that cannot be read."""
+        self._skipped = skipped
+        """The locked extra backups that `timeline` lacks."""
+        self._history, self._recent = history, RecentLosses(history)
+        self._repository, self._timeline, self._newest, self._read = repository, timeline, newest, read
+        self._extra = extra_backups(repository, timeline.points)
+        self._ends: WeakKeyDictionary[Losses, State] = WeakKeyDictionary()
+        self._starts: WeakKeyDictionary[Losses, Revision] = WeakKeyDictionary()
+        self._sought: Collection[bytes] = ()
+        """Once the last accident is found: the keys whose earlier losses still matter."""
+
+    def newest(self) -> WholeState:
+        """The newest state of the repository that is not an extra backup."""
+        return self._unless_archive_is_locked(self._newest_readable())
+
+    def choose(self, scope: Scope, present: Present) -> StateChoice:
+        """The state before the last accident of the overwritten objects, or else before the last one in `scope`."""
+        self._sought = ()
+        try:
+            newest = self._open(self._newest, scope)
+            choice = self._choose(newest, scope, present)
+        except BeyondHorizon as beyond:
+            raise self._key_needed(scope, beyond.unfinished) from None
+        if not choice.likely.recent_source:
+            self._unless_archive_is_locked(choice.likely)
+        if choice.accident is None or not choice.accident.is_named or choice.likely.gap is not None:
+            self._unless_skipped(choice.likely)
+        points = self._timeline.points
+        if choice.accident is None:
+            return replace(choice, read_since=points[len(self._behind_horizon)].time)
+        first = choice.accident.first
+        is_in_last = self._ends[first.losses].point.id == points[-1].id
+        has_passed_it = first.revision >= self._timeline.facts(points[-1]).revision
+        reaches_present = self._recent.continues(newest)
+        return replace(choice, is_after_last_backup=is_in_last and has_passed_it, reaches_present=reaches_present)
+
+    def choose_for_comparison(self, scope: Scope, present: Present) -> StateChoice:
+        """Like `choose`, but if nothing was deleted, choose a state that is old enough to show what was changed or created.
+
+        That is the last backup if it precedes the last edit, otherwise the state before that edit, and without any edit the oldest
+        backup that was searched.
+        """
+        choice = self.choose(scope, present)
+        if choice.accident is not None:
+            return choice
+        edit = next(self.accidents(replace(scope, with_edits=True), present, ()), None)
+        if edit is not None and self.backups_since(edit.first):
+            return StateChoice(likely=self.state_before(edit), accident=edit)
+        readable = self._timeline.points[len(self._behind_horizon) :]
+        regular = [point for point in readable if point.id not in self._extra]
+        backup = regular[-1] if edit is not None and regular else readable[0]
+        state = WholeState(at=backup.id, time=None, backup_time=backup.time, gap=choice.likely.gap)
+        return replace(choice, likely=state, read_since=backup.time)
+
+    def choose_for_copy(self, scope: Scope, present: Present) -> StateChoice:
+        """As `choose`, but the search ends at the newest stored state if that has `scope`: a copy undoes no old deletion."""
+        if not self._open(self._newest_regular, scope).has_scope():
+            return self.choose(scope, present)
+        newest = self._open(self._newest, scope)
+        found = list(_up_to_horizon(accidents(self._after_newest_regular(newest, scope, present))))
+        self._unless_skipped(self.state_before(found[0]) if found else self._newest_readable())
+        if not found:
+            return StateChoice(likely=replace(self.newest(), gap=self._last_gap(newest)))
+        passed_over = self._recent.passed_over(found, found[0].state_before, present, self._name_before)
+        return StateChoice(likely=replace(self.state_before(found[0]), passed_over=passed_over))
+
+    def accidents(self, scope: Scope, present: Present, sought: Collection[bytes]) -> Iterator[Accident]:
+        """The accidents that can be read, newest first. Those that have hit none of the `sought` keys may be left out."""
+        self._sought = sought
+        return _up_to_horizon(accidents(self._losses(self._open(self._newest, scope), scope, present)))
+
+    def backups_since(self, loss: Loss) -> int:
+        """How many scheduled or manual backups have run since a loss of this search."""
+        if self._recent.is_own(loss.losses):
+            return 0
+        own = self._ends[loss.losses].point
+        later = list(takewhile(lambda point: point.id != own.id, reversed(self._timeline.points)))
+        if loss.revision < self._timeline.facts(own).revision:
+            later.append(own)
+        return sum(point.id not in self._extra for point in later)
+
+    @cached_property
+    def _newest_regular(self) -> State:
+        """The newest state before the extra backups at the end, as far as it can be read and is of the same history."""
+        state = self._newest
+        for older in reversed(self._timeline.points[:-1]):
+            if state.window is not None or state.point.id not in self._extra:
+                break
+            if self._timeline.is_locked(older) or not self._timeline.continues(older, state.point):
+                break
+            state = State(older)
+        return state
+
+    def _after_newest_regular(self, newest: Losses, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
+        if self._newest.window is not None or not newest.is_extra:
+            return self._after_end(newest, scope, partial(Losses.since_end, present=present))
+        losses = self._losses(newest, scope, present)
+        return takewhile(lambda loss: isinstance(loss, Horizon) or not self.backups_since(loss), losses)
+
+    def _last_gap(self, newest: Losses) -> Gap | None:
+        """The unknown time after `_newest_regular`."""
+        points = self._timeline.points
+        start = self._newest_regular.point
+        extras = pairwise(points[points.index(start) :]) if newest.is_extra else ()
+        since = next((older.time for older, newer in extras if not self._has_all_changes(older, newer)), None)
+        return self._gap_after(newest) if since is None else Gap(since=since, why=self._history.why_missing)
+
+    def _newest_readable(self) -> WholeState:
+        newest = self._newest_regular
+        return WholeState(at=self._name(newest, newest.revision), time=newest.time, backup_time=newest.point.time)
+
+    def _unless_archive_is_locked(self, state: WholeState) -> WholeState:
+        if (locked := self._timeline.locked_beyond(self._newest)) is not None:
+            raise key_needed(self._repository, locked, "read the newest changes", at=state.at)
+        return state
+
+    def _unless_skipped(self, state: WholeState) -> None:
+        """Raise `KeyUnavailable` if a skipped backup may have a better state."""
+        if self._skipped and self._skipped[-1].time > state.backup_time:
+            raise key_needed(self._repository, self._skipped[-1], "read a later extra backup", at=state.at)
+
+    def _key_needed(self, scope: Scope, unfinished: Accident | None) -> errors.BackstayError:
+        if unfinished is not None:
+            purpose = f"find the beginning of the accident in which {unfinished}"
+            at = self.state_before(unfinished).at
+        else:
+            purpose = "search older backups for the last loss of these objects"
+            at = self._newest_readable().at if self._open(self._newest_regular, scope).has_scope() else ""
+            if not at and (meant := self._meant_namespace(scope)):
+                purpose += f"; or did you mean `{fragment('-n {}', meant)}`?"
+        return key_needed(self._repository, self._behind_horizon[-1], purpose, at=at)
+
+    def _meant_namespace(self, scope: Scope) -> str:
+        """The namespace of the newest state that has a named object, or whose name resembles the typed one; empty if none does."""
+        identities = [head.identity for head in self._open(self._newest_regular, scope).objects.heads()]
+        others = [identity for identity in identities if identity.namespace not in ("", scope.namespace)]
+        names = {name for _, name in scope.requests}
+        having = sorted({identity.namespace for identity in others if identity.name in names})
+        similar = difflib.get_close_matches(
+            scope.namespace or "", {identity.namespace for identity in others}, cutoff=0.75
+        )
+        return next(iter([*similar, *having]), "")
+
+    def _choose(self, newest: Losses, scope: Scope, present: Present) -> StateChoice:
+        found = accidents(self._losses(newest, scope, present))
+        passed: list[Accident] = []
+        older: list[Accident] = []
+        for accident in found:
+            if accident.has_overwritten or not scope.overwritten:
+                break
+            passed = [*passed, accident][:_MOST_LISTED]
+        else:
+            if not passed:
+                return StateChoice(likely=replace(self._newest_readable(), gap=self._last_gap(newest)))
+            accident, older, passed = passed[0], passed[1:], []
+        likely = self.state_before(accident)
+        unsearched = ""
+        try:
+            likely = replace(likely, passed_over=self._passed_over(accident, newest, scope, present))
+        except errors.BackstayError as problem:
+            unsearched = str(problem)
+        undone = (
+            next((earlier for earlier in found if earlier.has_overwritten), None) if accident.may_be_restore else None
+        )
+        if undone is not None and accident.undoes(undone):
+            listed = [self.state_before(each) for each in (*passed, accident, undone)]
+        elif self.backups_since(accident.first) and (passed or not accident.is_named):
+            listed = [self._newest_readable(), *(self.state_before(each) for each in (*passed, accident))]
+        elif (scope.overwritten or scope.prunes) and (backup := self._backup_within(accident)) is not None:
+            listed = [backup, likely]
+        else:
+            listed = []
+        choice = StateChoice(likely=likely, accident=accident, alternatives=_distinct(listed), unsearched=unsearched)
+        return self._with_earlier_deletions(choice, accident, chain(older, filter(None, [undone]), found))
+
+    def _passed_over(
+        self, accident: Accident, newest: Losses, scope: Scope, present: Present
+    ) -> tuple[LostObjects, ...]:
+        """Looks back to the newest backup, or to the one before an earlier deletion of which `status` still warns."""
+        repository, timeline = self._repository, self._timeline
+        holds = (hold for hold in open_breaks(repository) if hold.is_for_deletion)
+        held = {point for hold in holds if not has_most_keys_back(repository, hold) for point in hold.points}
+        reported = [
+            timeline.facts(point).revision
+            for point, alarming in pairwise(timeline.points)
+            if point.id in held and timeline.facts(alarming).revision <= accident.first.revision
+        ]
+        losses: Iterable[Loss | Horizon] = ()
+        if reported:
+            losses = takewhile(lambda loss: loss.revision >= min(reported), self._losses(newest, scope, present))
+        elif not self.backups_since(accident.first):
+            losses = self._after_newest_regular(newest, scope, present)
+        return self._recent.passed_over(
+            _up_to_horizon(accidents(losses)), accident.state_before, present, self._name_before
+        )
+
+    def _with_earlier_deletions(self, choice: StateChoice, last: Accident, earlier: Iterator[Accident]) -> StateChoice:
+        """`choice` with the state before each earlier accident that has deleted another version of an object of `last`."""
+        versions = {key: [loss] for key, loss in last.deletions.items()}
+        self._sought = versions.keys()
+        try:
+            for accident in _up_to_horizon(earlier) if versions else ():
+                others = [
+                    loss
+                    for key, loss in accident.deletions.items()
+                    if key in versions
+                    and all(loss.losses.differs(loss.object, seen.object.json) for seen in versions[key])
+                ]
+                for loss in others:
+                    versions[loss.object.key].append(loss)
+                if others:
+                    obj = others[0].object
+                    likely = replace(choice.likely, version=Version(object=versions[obj.key][0].object))
+                    other = replace(self.state_before(accident), version=Version(object=obj))
+                    states = _distinct((*(choice.alternatives or (likely,)), other))
+                    choice = replace(choice, alternatives=states, deleted_twice=obj.identity)
+                if len(choice.alternatives) >= _MOST_LISTED:
+                    break
+        except (
+            errors.BackstayError
+        ) as problem:  # an old backup that cannot be read must not stop the restore of a newer one
+            return replace(choice, unsearched=str(problem))
+        return choice
+
+    def _backup_within(self, accident: Accident) -> WholeState | None:
+        """The backup that ran after the accident began, and before it hit an object to overwrite. It may be the good one."""
+        begin, hit = accident.first, accident.first_overwritten
+        point = self._ends[hit.losses].point
+        if point.id in self._extra or not begin.revision < self._timeline.facts(point).revision <= hit.revision:
+            return None
+        return WholeState(at=point.id, time=None, backup_time=point.time, accident=str(Accident(hit)))
+
+    def _earlier_changes(self, accident: Accident) -> EarlierChanges | None:
+        """A state in the history can lie in the middle of a bad change. A backup counts as good."""
+        losses, revision = accident.first.losses, accident.first.revision
+        end = self._ends[losses]
+        if revision == self._timeline.facts(end.point).revision and not self._recent.is_own(losses):
+            return None
+        start = self._start_of(losses) or revision
+
+        def is_near(older: int) -> bool:
+            return accident.first.follows(_timed(accident.first._replace(revision=Revision(older)), end.window))
+
+        near = start + bisect_left(range(start, revision), True, key=is_near)
+        changes = (_timed(change, end.window) for change in losses.edits_and_additions(Revision(near), revision))
+        found = list(filter(accident.may_begin_with, changes))
+        if not found:
+            return None
+        objects = {Reference.to(change.object.identity): change.change for change in reversed(found)}
+        return EarlierChanges(objects=objects, at=self._name_in(losses, found[0].revision))
+
+    def state_before(self, accident: Accident) -> WholeState:
+        """The last state before an accident of this search."""
+        first = accident.first
+        end = self._ends[first.losses]
+        time = first.time if end.window is not None and first.revision > end.window.start else None
+        is_recent = first.revision != self._timeline.facts(end.point).revision or self._recent.is_own(first.losses)
+        nearby = self._deletions_around(accident)
+        return WholeState(
+            at=self._name_before(first),
+            time=time,
+            backup_time=end.point.time,
+            accident=str(accident),
+            accident_time=accident.time,
+            earlier=self._earlier_changes(accident),
+            recent_source=self._recent.source_of(first) if is_recent else "",
+            gap=self._gap_after(first.losses) if first.is_in_gap else None,
+            whole_accident=None if nearby is None else self._lost_objects(nearby, first.losses),
+            revoked=revoked_before(accident, nearby or ()),
+            newer=self._recent.lost_objects(accident.newer_versions(), self._name_before),
+        )
+
+    def _start_of(self, losses: Losses) -> Revision | None:
+        return self._starts.get(losses) or self._recent.start_of(losses)
+
+    def _gap_after(self, losses: Losses) -> Gap | None:
+        if self._recent.continues(losses):
+            return None
+        end = self._ends[losses]
+        since = self._recent.time_of(losses) or end.time or end.point.time
+        later = next((point for point in self._timeline.points if point.time > since), None)
+        if later is None:
+            return Gap(since=since, why=self._history.why_missing)
+        return Gap(since=since, until=later.time, why=COMPACTED if later.id in self._extra else "no backup has them")
+
+    def _deletions_around(self, accident: Accident) -> list[Loss] | None:
+        """Return the deletions in any namespace at the time of `accident`, or None if no history has them."""
+        losses = accident.first.losses
+        start = self._start_of(losses)
+        if accident.first.is_in_gap or losses is not accident.last.losses or start is None:
+            return None
+        end = self._ends[losses]
+        everywhere = (_timed(loss, end.window) for loss in losses.everywhere().after(start))
+        return deletions_around(accident, everywhere)
+
+    def _lost_objects(self, deletions: Sequence[Loss], losses: Losses) -> LostObjects:
+        return self._recent.lost_objects(deletions, lambda loss: self._name_in(losses, loss.revision)) or LostObjects()
+
+    def _name_before(self, loss: Loss) -> str:
+        return self._name_in(loss.losses, loss.revision)
+
+    def _name_in(self, losses: Losses, revision: int) -> str:
+        return live_state_name(revision) if self._recent.is_own(losses) else self._name(self._ends[losses], revision)
+
+    def _name(self, end: State, revision: int | None) -> str:
+        return name_within(end, self._timeline.facts(end.point).revision, revision)
+
+    def _losses(self, losses: Losses, scope: Scope, present: Present) -> Iterator[Loss | Horizon]:
+        """The losses that can be read and may matter, newest first. The history in a backup has no times."""
+        relevance = Relevance(lambda: self._sought)
+        return relevance.noting(self._read_losses(losses, scope, present, relevance))
+
+    def _read_losses(
+        self, losses: Losses, scope: Scope, present: Present, relevance: Relevance
+    ) -> Iterator[Loss | Horizon]:
+        yield from self._after_end(losses, scope, partial(Losses.since_end, present=present))
+        if self._recent.is_abandoned(losses):
+            return
+        for end, older in self._intervals(losses, scope):
+            if self._ends[losses] != end:
+                losses = self._open(end, scope)
+            first = self._starts[losses] = self._first_own(end, losses.objects, older)
+            if older is None and self._behind_horizon:
+                yield from self._down_to_horizon(losses, end.point, first)
+                return
+            found = self._recent.within(losses, first, is_oldest=older is None)
+            if end.window is not None:
+                found = relevance.unless_irrelevant(found, losses, first)
+            yield from (_timed(loss, end.window) for loss in found)
+            if older is not None:
+                later, losses = losses.objects, self._open(older, scope)
+                if self._may_differ(older, end, first - losses.objects.revision):
+                    yield from self._after_end(losses, scope, partial(Losses.until, later=later.at(first)), first)
+
+    def _after_end(self, stored: Losses, scope: Scope, compare: Comparison, until: int | None = None) -> Iterator[Loss]:
+        """The losses between a state of the repository and a later one, as `RecentLosses.after` finds them."""
+        end = self._ends[stored]
+        for loss in self._recent.after(stored, scope, compare, until):
+            self._ends.setdefault(loss.losses, State(end.point))
+            yield loss._replace(time=end.time or end.point.time) if loss.losses is stored else loss
+
+    def _may_differ(self, older: State, end: State, gap: int) -> bool:
+        """Whether `older` may have objects that the history of `end` lacks, `gap` revisions later."""
+        if gap > 0 or not self._timeline.continues(older.point, end.point):
+            return True
+        is_other_backup = older.point.id != end.point.id
+        return gap == 0 and is_other_backup and not self._timeline.surely_continues(older.point, end.point)
+
+    @cached_property
+    def _behind_horizon(self) -> Sequence[Manifest]:
+        """The newest locked backup, after all backups before it. Empty if no backup is locked."""
+        points = self._timeline.points
+        count = next((count for count in range(len(points), 0, -1) if self._timeline.is_locked(points[count - 1])), 0)
+        return points[:count]
+
+    def _down_to_horizon(self, losses: Losses, point: Manifest, first: Revision) -> Iterator[Loss | Horizon]:
+        """The losses in the history of the oldest readable backup. It has the times of the archive that it has taken over."""
+        timeline, behind = self._timeline, self._behind_horizon
+        windows = (window for older in reversed(behind) if timeline.has_archive for window in timeline.after(older))
+        window = next((window for window in windows if window.next == point), None)
+        for loss in self._recent.within(losses, first):
+            yield _timed(loss, window if window is not None and loss.revision >= window.start else None)
+        if first == 1 and of_other_history((point,), behind, point) is None:
+            return  # etcd has never compacted, so the locked backups have nothing else
+        if window is None:
+            time = max(filter(None, (behind[-1].time, timeline.last_archived(behind[-1]))))
+        else:
+            time = behind[-1].time if first <= window.start else State.within(window, first).time or point.time
+        yield Horizon(first, time)
+
+    def _open(self, state: State, scope: Scope) -> Losses:
+        losses = Losses(self._read(state), scope, is_extra=state.window is None and state.point.id in self._extra)
+        self._ends[losses] = state
+        return losses
+
+    def _intervals(self, newest: Losses, scope: Scope) -> Iterator[tuple[State, State | None]]:
+        """Pairs of a state and the one before it, newest first: the backups, and the ends of the archive's windows between them.
+
+        Opening a state takes long, so backups between which nothing happened in `scope` are left out.
+        """
+        timeline = self._timeline
+        if self._newest.window is not None:
+            yield self._newest, State(timeline.points[-1])
+        versions = ReplacedVersions(self._repository, newest.concerns, newest.seek)
+        was_quiet = False
+        oldest = timeline.points[-1]
+        for newer, older in pairwise(reversed(timeline.points)):
+            if timeline.is_locked(older):
+                break
+            is_quiet = (
+                bool(scope.namespace or scope.requests or self._sought)
+                and timeline.surely_continues(older, newer)
+                and not any(
+                    self._is_sought(old.key) and newest.may_be_loss(old, new)
+                    for old, new in versions.between(older, newer)
+                )
+                and (self._has_all_changes(older, newer) or not self._window_ends(older))
+            )
+            if not (is_quiet and was_quiet):  # an accident may have begun outside the scope, just before the backup
+                yield from pairwise((State(newer), *self._window_ends(older), State(older)))
+            was_quiet, oldest = is_quiet, older
+        yield State(oldest), None
+
+    def _is_sought(self, key: bytes) -> bool:
+        return not self._sought or key in self._sought
+
+    def _has_all_changes(self, older: Manifest, newer: Manifest) -> bool:
+        facts = self._timeline.facts
+        return not newer.is_state_only and facts(newer).compact_revision <= facts(older).revision
+
+    def _window_ends(self, point: Manifest) -> list[State]:
+        windows = self._timeline.after(point) if self._timeline.has_archive else ()
+        newest_first = sorted(windows, key=lambda window: window.end, reverse=True)
+        return [State.within(window, window.end) for window in newest_first if window.end > window.start]
+
+    def _first_own(self, end: State, objects: Objects, older: State | None) -> Revision:
+        """The oldest revision of `objects` to search. The changes up to this revision are found from the state `older`."""
+        if end.window is not None:
+            return Revision(end.window.start)
+        timeline = self._timeline
+        first = objects.revision if end.point.is_state_only else max(1, objects.source.compact_revision)
+        if older is not None and timeline.continues(older.point, end.point):
+            first = max(first, min(objects.revision, older.revision or timeline.facts(older.point).revision))
+        return Revision(first)
+
+
+@contextmanager
+def state_search(
+    sources: Sources,
+    source: str,
+    settings: Settings,
+    reporter: Reporter,
+    history: RecentHistory,
+    keys: Sequence[Path] = (),
+) -> Iterator[StateSearch]:
+    """The search in the repository `source`. Raises the errors of `Sources.open`."""
+    named = find_repository(source, sources.access)
+    assert named is not None
+    location, _, access = named
+    cache = sources.cache_directory(access)
+    with opened_repository(
+        location, access, reporter, read_only=True, may_pin=sources.may_pin, cache=cache
+    ) as repository:
+        catalogue = read_catalogue(repository)
+        catalogue.require_sound()
+        points = catalogue.of_cluster(sources.cluster)
+        choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
+        warn_of_breaks(repository, access, sources.cluster, reporter, with_deletions=False)
+        timeline = Timeline(repository, points)
+        if skipped := _locked_extras(repository, timeline):
+            points = tuple(point for point in points if point not in skipped)
+            timeline = Timeline(repository, points)
+        if timeline.is_locked(points[-1]):
+            raise key_needed(repository, points[-1], "read the newest backup")
+        newest, problem = timeline.newest()
+        if problem is not None:
+            reporter.warn(f"the newest changes in the archive cannot be read: {problem}")
+        with explaining_sweeps(repository), ExitStack() as one, ExitStack() as other:
+            slots = cycle((one, other))  # the search reads two states at a time
+
+            def read(state: State) -> Objects:
+                pins = next(slots)
+                pins.close()
+                pins.enter_context(reserved(repository, state.point, since=catalogue.last_of(state.point.lineage)))
+                opened = pins.enter_context(open_state(repository, state))  # closing only frees its cache
+                return open_objects(decrypted(opened, keys), settings)
+
+            yield StateSearch(
+                repository, timeline, newest, read, history, skipped, has_unread_changes=problem is not None
+            )
+
+
+def _locked_extras(repository: Repository, timeline: Timeline) -> list[Manifest]:
+    """The locked ones among the extra backups at the end, after the first that can be read. An archive needs every backup."""
+    extra = extra_backups(repository, timeline.points)
+    last = list(takewhile(lambda point: point.id in extra, reversed(timeline.points)))
+    locked = list(filter(timeline.is_locked, dropwhile(timeline.is_locked, reversed(last))))
+    return [] if locked and timeline.has_archive else locked
+
+
+def _distinct(states: Iterable[WholeState]) -> tuple[WholeState, ...]:
+    return tuple({state.at: state for state in states}.values())
+
+
+def _up_to_horizon(found: Iterator[Accident]) -> Iterator[Accident]:
+    """The accidents that can be read, the last one possibly without its beginning."""
+    try:
+        yield from found
+    except BeyondHorizon as beyond:
+        yield from filter(None, [beyond.unfinished])
+
+
+def _timed(loss: Loss, window: Window | None) -> Loss:
+    """A loss with its time, if it lies in a `window` of the archive."""
+    return loss._replace(time=State.within(window, loss.revision + 1).time if window is not None else None)
