@@ -20,13 +20,13 @@ from backstay.config.settings import accepts
 from backstay.crypto.recipients import read_recipients
 from backstay.errors import BackstayError
 from backstay.etcd.connection_options import Endpoint, meant_endpoint
-from backstay.formats.cron import interval_of
-from backstay.formats.durations import InvalidLength
 from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Rule
 from backstay.policy.tiers import BUILT_IN
 from backstay.telemetry.redaction import redact
+from backstay.text.cron import interval_of
+from backstay.text.durations import InvalidLength
 from backstay.text.file_references import referenced_file
 from backstay.text.time_zones import read_zone
 

@@ -9,9 +9,9 @@ from backstay.backups.agent.status_findings import CHANGES_UNSAVED
 from backstay.backups.agent.unsaved_changes import LONGEST_PAUSE
 from backstay.backups.deploy.deployment import LONGEST_MAINTENANCE, SCHEDULE_VARIABLE, longest_run
 from backstay.config.model import Cluster
-from backstay.formats.cron import longest_pause, read_schedule
 from backstay.jobs.status.timer import timer_period
 from backstay.resolve.repositories import Access
+from backstay.text.cron import longest_pause, read_schedule
 
 SERVICE_PAUSE = timedelta(minutes=1)
 LONGEST_SERVICE_PAUSE = timedelta(hours=1)

@@ -12,7 +12,7 @@ from datetime import UTC, date, datetime, timedelta, tzinfo
 from functools import cached_property
 from itertools import count, pairwise
 
-from backstay.formats.cron import Cron, parse_cron
+from backstay.text.cron import Cron, parse_cron
 
 _DAY = timedelta(days=1)
 _HOURS_OF_A_DAY = 24

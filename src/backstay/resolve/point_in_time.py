@@ -13,7 +13,6 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import fragment
-from backstay.formats.times import Span, read_relative, read_time
 from backstay.kube.objects import Objects, Settings, open_objects
 from backstay.kube.objects.revision_times import revision_at
 from backstay.resolve.repositories import opened_repository
@@ -21,6 +20,7 @@ from backstay.resolve.sources import Sources, find_repository, has_several_backu
 from backstay.resolve.store_keys import decrypted
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter, SilentReporter
+from backstay.text.time_syntax import Span, read_relative, read_time
 from backstay.text.times import moment_text
 from backstay.text.values import Revision
 lazy from backstay.repository.archive.timeline import State

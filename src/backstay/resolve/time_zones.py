@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.errors.suggest import advice
-from backstay.formats.times import NotYetToday, lacks_zone, read_relative, read_time
+from backstay.text.time_syntax import NotYetToday, lacks_zone, read_relative, read_time
 
 Retype = Callable[[str], str]
 """Returns what the user must type to use another time: a whole command, or an argument."""

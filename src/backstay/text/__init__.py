@@ -1,1 +1,1 @@
-"""Text that all layers share: encodings of files, plurals, notices, and etcd's notation for identifiers, sizes and durations."""
+"""Parses and formats the text that all layers share: times, durations, sizes, cron schedules, plurals and identifiers."""

@@ -16,8 +16,8 @@ from backstay.cli.output.progress_bar import BarProgress
 from backstay.cli.output.reporter import JsonProgress, ProgressMode, Reporting
 from backstay.cli.output.tables import Cell, columns, pairs, printable
 from backstay.errors.findings import Finding, Severity
-from backstay.formats.times import Span, read_relative, read_time
 from backstay.telemetry.progress import SilentProgress
+from backstay.text.time_syntax import Span, read_relative, read_time
 from backstay.text.times import age_text, moment_text
 from backstay.text.values import span_text
 from tests.support.commands.terminal import Terminal

@@ -8,8 +8,8 @@ from datetime import timedelta
 from pathlib import PurePosixPath
 
 from backstay.blobs.location import USUAL_CREDENTIALS
-from backstay.formats.cron import Cron
 from backstay.policy.schedule import LATENESS
+from backstay.text.cron import Cron
 
 _SERVICE = re.compile(r"\.([a-z0-9-]+)\.svc(\.[a-z0-9.-]*local\.?)?(:|/|$)")
 _NOT_IN_A_NAME = re.compile(r"[^a-z0-9]+")

@@ -17,8 +17,8 @@ from backstay import errors
 from backstay.backups.folder.clusters import Cluster
 from backstay.backups.folder.survey import Outcome, SnapshotFile, Survey
 from backstay.errors.suggest import OWN, fragment, suggest
-from backstay.formats.times import Span, read_relative, read_time
 from backstay.text.plural import counted
+from backstay.text.time_syntax import Span, read_relative, read_time
 
 _LATEST = re.compile(r"(?:latest(?:~([0-9]{1,5}))?)?", re.IGNORECASE)
 _REVISION = re.compile(r"[0-9]{1,19}")

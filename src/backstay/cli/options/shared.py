@@ -35,7 +35,7 @@ from backstay.resolve import forwarding
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds, password_required, resolve
 from backstay.runtime import file_status
 lazy from backstay.config.search_path import find
-lazy from backstay.formats.times import read_time
+lazy from backstay.text.time_syntax import read_time
 
 CONNECTION = "Connection (also from BACKSTAY_* and ETCDCTL_* variables)"
 OUTPUT = "Output"

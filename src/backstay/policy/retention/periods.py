@@ -7,7 +7,7 @@ those of the calendar. Two times are in the same bucket if `bucket` returns the 
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta, tzinfo
 
-from backstay.formats.durations import read_length
+from backstay.text.durations import read_length
 
 _SECONDS = {"m": 60, "h": 3600, "d": 86400, "w": 7 * 86400, "mo": 31 * 86400, "y": 366 * 86400}
 _MONDAY = datetime(1970, 1, 5, tzinfo=UTC)
@@ -24,7 +24,7 @@ class Period:
 
     @classmethod
     def parse(cls, text: str) -> Period:
-        """The period that `text` names, as `formats.durations` reads it; raises `ValueError`."""
+        """The period that `text` names, as `text.durations` reads it; raises `ValueError`."""
         count, unit = read_length(text)
         if unit == "s":
             if count % _SECONDS["m"]:

@@ -30,7 +30,6 @@ from math import ceil
 
 from backstay import errors
 from backstay.errors.suggest import advice, fragment
-from backstay.formats.times import Span, read_relative, read_time
 from backstay.repository.archive.timeline import Newest, State, Timeline, time_of
 from backstay.repository.lineage.catalogue import readable_facts
 from backstay.repository.lineage.locked_backups import key_needed, of_other_history
@@ -41,6 +40,7 @@ from backstay.repository.points.before_delete import before_delete
 from backstay.repository.points.extra_backups import regular_backups
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
+from backstay.text.time_syntax import Span, read_relative, read_time
 from backstay.text.times import moment_text
 
 LATEST = "latest"

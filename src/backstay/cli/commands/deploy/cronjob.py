@@ -23,11 +23,11 @@ from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.cli.output.reporter import Reporting
 from backstay.config.parser import load
 from backstay.errors.suggest import ROUTINE, suggest
-from backstay.formats.cron import first_times, longest_pause, read_schedule
-from backstay.formats.sizes import kubernetes_quantity
 from backstay.jobs.deploy.alert_files import replace_receivers, require_resolved
 from backstay.jobs.deploy.deployments import deployment_of
 from backstay.runtime import machine
+from backstay.text.cron import first_times, longest_pause, read_schedule
+from backstay.text.sizes import kubernetes_quantity
 from backstay.text.values import span_text
 
 _HISTORY_OF_KUBERNETES = timedelta(minutes=5)

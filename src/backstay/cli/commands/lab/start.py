@@ -14,7 +14,6 @@ from backstay.cli.commands.lab import output
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
 from backstay.cluster.etcd_binary import EtcdProgram
-from backstay.formats.durations import read_length
 from backstay.lab.cluster.launcher import Supervisor, find_supervisor
 from backstay.lab.cluster.settings import BACKSTAY
 from backstay.lab.current import Current
@@ -23,6 +22,7 @@ from backstay.lab.isolation import console_socket
 from backstay.lab.lifecycle import Practice, Start
 from backstay.lab.shell import real_etcd, shell_command, shell_environment
 from backstay.lab.state.attempt import now
+from backstay.text.durations import read_length
 from backstay.text.plural import counted
 
 USUAL = "90m"

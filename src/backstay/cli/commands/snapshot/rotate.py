@@ -23,7 +23,6 @@ from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
 from backstay.etcd.connection_options import Endpoint
-from backstay.formats.sizes import read_size
 from backstay.jobs.backup.destinations import opened_plain_destination
 from backstay.policy.plain_retention import DEFAULT_KEEP_LAST, Reason, Retention
 from backstay.policy.retention.periods import Period
@@ -37,6 +36,7 @@ from backstay.runtime import file_status
 from backstay.snapshot.save.majority import MEMBER_OUTVOTED, from_majority
 from backstay.snapshot.save.member_choice import running_source
 from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
+from backstay.text.sizes import read_size
 from backstay.text.values import size_text
 
 _FOREVER = timedelta(days=366_000)

@@ -28,8 +28,8 @@ from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import NamedTuple
 lazy from email.utils import parsedate_to_datetime
 
-from backstay.formats.date_formats import with_24_hours, with_iso_date
-lazy from backstay.formats.durations import read_length
+from backstay.text.date_formats import with_24_hours, with_iso_date
+lazy from backstay.text.durations import read_length
 
 _DAYS = {"today": 0, "yesterday": 1}
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")

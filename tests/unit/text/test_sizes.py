@@ -2,7 +2,7 @@
 
 import pytest
 
-from backstay.formats.sizes import kubernetes_quantity, read_size
+from backstay.text.sizes import kubernetes_quantity, read_size
 
 
 @pytest.mark.parametrize(

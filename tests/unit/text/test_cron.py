@@ -4,7 +4,7 @@ from datetime import date, timedelta
 
 import pytest
 
-from backstay.formats.cron import interval_of, longest_pause, parse_cron, read_schedule
+from backstay.text.cron import interval_of, longest_pause, parse_cron, read_schedule
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Translates dates and clock times that people and programs write into the form of ISO 8601, for `times.py`.
+"""Translates dates and clock times that people and programs write into the form of ISO 8601, for `time_syntax.py`.
 
     Thu Dec 24 21:27:52 UTC 2026       `date`; also in git's logs, and with AM or PM
     Thu 2026-12-24 21:27:52 UTC        systemd

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from backstay.formats.times import NotYetToday, Span, lacks_zone, read_relative, read_time
+from backstay.text.time_syntax import NotYetToday, Span, lacks_zone, read_relative, read_time
 
 MOMENT = datetime(2026, 10, 1, 17, tzinfo=UTC)
 SECOND = timedelta(seconds=1)

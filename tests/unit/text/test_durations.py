@@ -2,7 +2,7 @@
 
 import pytest
 
-from backstay.formats.durations import read_length
+from backstay.text.durations import read_length
 
 
 @pytest.mark.parametrize(
