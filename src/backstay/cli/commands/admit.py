@@ -15,9 +15,9 @@ from backstay.cli.options.repository import RepositoryCall, kits_option, reposit
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.copies import Outcome, show_outcomes
 from backstay.errors.suggest import OWN, suggest
+from backstay.jobs.backup.all_copies import AllCopies
 from backstay.jobs.backup.inherited_backup import inherit_backups
 from backstay.repository.trust.documents import TrustedWriter, require_label
-from backstay.resolve.all_copies import AllCopies
 from backstay.resolve.kits import KitFile
 
 

@@ -29,9 +29,9 @@ from backstay.cli.output.times import moment
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, advice, options, suggest
+from backstay.jobs.backup.all_copies import AllCopies
 from backstay.repository.points.selection import LATEST
 from backstay.repository.retention.holds import LONGEST_REASON, Hold
-from backstay.resolve.all_copies import AllCopies
 from backstay.resolve.repositories import Access
 from backstay.resolve.retention_policy import with_entry_of
 from backstay.text.escapes import escaped

@@ -30,12 +30,12 @@ from backstay.cli.output.times import ZONE_NOTE, time_cell
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import advice, arguments
 from backstay.history.retained import left_behind
+from backstay.jobs.backup.all_copies import AllCopies
 from backstay.repository.archive.spans import ArchivedSpan, archived_spans
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import rank
 from backstay.repository.repository import Repository
-from backstay.resolve.all_copies import AllCopies
 from backstay.resolve.breaks import warn_of_breaks, warn_of_shared_names
 from backstay.resolve.folders import is_folder
 from backstay.text.plural import counted

@@ -17,10 +17,10 @@ from backstay.cli.output.copies import Outcome, show_outcomes
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.errors.suggest import OWN, advice, suggest
+from backstay.jobs.backup.all_copies import AllCopies
 from backstay.repository.lineage.manifest import BACKUP, Manifest
 from backstay.repository.trust.revocation import ArchiveLoss, archive_loss, put_revocation
 from backstay.repository.trust.update import Revocation, plan_revocation
-from backstay.resolve.all_copies import AllCopies
 from backstay.resolve.kits import KitFile
 
 _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")

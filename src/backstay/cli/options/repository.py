@@ -36,8 +36,8 @@ lazy from backstay.backups.all_copies.repository_place import RepositoryPlace
 lazy from backstay.backups.create.host_state import WriterState
 lazy from backstay.blobs.location import parse_location
 lazy from backstay.config.model import Form
+lazy from backstay.jobs.backup.all_copies import AllCopies
 lazy from backstay.repository.repository import Repository
-lazy from backstay.resolve.all_copies import AllCopies
 lazy from backstay.resolve.change_lock import opened_for_change
 lazy from backstay.resolve.copy_choice import CopyChoice, choose_copy
 lazy from backstay.resolve.kits import KitFile, Kits

@@ -18,11 +18,11 @@ from backstay.config.model import Configuration
 from backstay.crypto.key_slots import SALT_SIZE, AgeIdentity, PassphraseRule, identity_of, read_identities
 from backstay.crypto.recovery_kit import RecoveryKit, new_replacement_kit, read_kit
 from backstay.durable import LocalDisk, translated, write_durable
+from backstay.jobs.backup.all_copies import AllCopies
 from backstay.jobs.repair.plan import is_only_copy
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.repository.trust.key_replacement import KeyReplacement, Replaced, replace_keys
-from backstay.resolve.all_copies import AllCopies
 from backstay.resolve.identities import read_identity
 from backstay.resolve.kits import KIT_FILE, KitFile, Kits
 from backstay.resolve.repositories import remember_trust

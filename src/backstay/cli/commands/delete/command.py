@@ -14,7 +14,7 @@ from backstay.cli.options.repository import RepositoryCall, cluster_option, repo
 from backstay.cli.output.copies import warn_of_failures
 from backstay.cli.output.result import show_text
 from backstay.errors.suggest import advice
-from backstay.resolve.all_copies import AllCopies
+from backstay.jobs.backup.all_copies import AllCopies
 
 _MOST_NAMED = 5
 

@@ -14,7 +14,7 @@ from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.tables import bullets
 from backstay.cli.output.times import day, moment, time_plain
 from backstay.errors.suggest import OWN, Command, advice, arguments, in_a_row, on_host, options, suggest
-from backstay.resolve.all_copies import AllCopies
+from backstay.jobs.backup.all_copies import AllCopies
 from backstay.text.escapes import escaped
 from backstay.text.plural import counted, enumerated, plural
 

@@ -12,8 +12,8 @@ from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.output.copies import warn_of_failures
 from backstay.cli.output.line_wrap import paragraph
 from backstay.errors.suggest import OWN, Command, arguments, suggest
+from backstay.jobs.backup.all_copies import AllCopies
 from backstay.repository.lineage.maintenance_changes import LONGEST_REASON
-from backstay.resolve.all_copies import AllCopies
 from backstay.text.plural import counted, enumerated
 
 
