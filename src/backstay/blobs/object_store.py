@@ -40,11 +40,11 @@ from backstay.blobs.interface import (
 )
 from backstay.https.proxies import direct_hosts, named_proxy
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # these names exist only in type stubs
     from obstore import ObjectMeta
     from obstore.store import AzureStore, ClientConfig, GCSStore, RetryConfig, S3Store
 
-    type Bucket = AzureStore | GCSStore | S3Store
+type Bucket = AzureStore | GCSStore | S3Store
 
 SINGLE_REQUEST_BYTES = 64 << 20
 PART_BYTES = 16 << 20  # S3 and Google allow 10,000 parts, which is 156 GiB; Azure allows 50,000 parts

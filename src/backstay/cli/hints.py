@@ -46,7 +46,7 @@ _VARIABLES = re.compile(
 """The variables of backstay, without `BACKSTAY_`."""
 _OF_SERVICES = re.compile(r"SERVICE_|PORT")
 """Kubernetes sets variables such as BACKSTAY_SERVICE_HOST in every pod if a Service has the name `backstay`."""
-_NEEDS_VARIABLES = (errors.StorageDenied, errors.KeyUnavailable)
+_NEEDS_VARIABLES = (errors.StorageDenied.kind, errors.KeyUnavailable.kind)
 
 
 def unknown_command(ctx: click.Context, name: str, paths: Iterable[str]) -> click.UsageError:
@@ -141,7 +141,7 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
 
 def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
     """The saved files that have a credential of the refused kind. A storage names the origin in its own error."""
-    is_of_etcd = kind is errors.AuthenticationFailed
+    is_of_etcd = kind is errors.AuthenticationFailed.kind
     names = ("BACKSTAY_PASSWORD",) if is_of_etcd else (*CREDENTIALS["vault-transit"], "AWS_SECRET_ACCESS_KEY")
     for file in sorted(file_status.glob(host_root(environment) / "etc/backstay", "*.env")):
         saved = with_saved_variables({}, [file])
@@ -163,7 +163,7 @@ def remarks(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[
         )
         hint = f": did you mean BACKSTAY_{near[0]}?" if near else ""
         yield f"the variable {name} has no effect{hint}"
-    if kind in (errors.AuthenticationFailed, errors.KeyServiceDenied):
+    if kind in (errors.AuthenticationFailed.kind, errors.KeyServiceDenied.kind):
         yield from _origins(environment, kind)
     if environment.get("SUDO_USER") and kind in _NEEDS_VARIABLES:
         yield "`sudo` does not pass on the variables of your shell, unless you write `sudo --preserve-env=NAME,NAME`"

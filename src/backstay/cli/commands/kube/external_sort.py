@@ -95,7 +95,6 @@ def in_order(
 
 
 def _spilled(pieces: Iterable[_Piece], spill: Path, held_bytes: int) -> Iterator[list[str]]:
-    # Imported here, because loading the encryption would take longer than printing a short list.
     packing = Packing[_Piece](lambda many: json.dumps(list(many)).encode(), _decode, _size)
     with Sorter(_piece_sort_key, packing, spill, os.urandom, part_bytes=held_bytes) as sorter:
         for part in pieces:

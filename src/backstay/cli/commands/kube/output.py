@@ -9,30 +9,27 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING
 
-lazy import click
+import click
 
 from backstay import errors
 from backstay.cli.commands.kube.external_sort import Listing, SortKey
 from backstay.cli.commands.kube.output_formats import Form, form_option, text_of
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import given_time
+lazy from backstay.kube.objects import Objects
 lazy from backstay.kube.printers.column_selection import section_of
 lazy from backstay.kube.printers.columns import Context
 lazy from backstay.kube.printers.sort_by import sorting_key
 lazy from backstay.kube.printers.tables import Options, drawn
+lazy from backstay.kube.resource_arguments import Question
+lazy from backstay.kube.resources import Resource
+lazy from backstay.kube.values import JsonObject, KubernetesObject
+lazy from backstay.resolve.kube_settings import KubeSettings
 lazy from backstay.runtime.clock import SystemClock
 
-if TYPE_CHECKING:
-    from backstay.kube.objects import Objects
-    from backstay.kube.resource_arguments import Question
-    from backstay.kube.resources import Resource
-    from backstay.kube.values import JsonObject, KubernetesObject
-    from backstay.resolve.kube_settings import KubeSettings
-
-    type Group = tuple[Resource | None, Iterable[KubernetesObject]]
-    """A resource and its objects. The resource is None if the user named an object by its key, and its resource is unknown."""
+type Group = tuple[Resource | None, Iterable[KubernetesObject]]
+"""A resource and its objects. The resource is None if the user named an object by its key, and its resource is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
