@@ -1,8 +1,4 @@
-"""Decodes the subset of CBOR (RFC 8949) that an API server writes: definite lengths, text, byte strings, maps, lists, numbers.
-
-    first byte = major type << 5 | information; information 24, 25, 26, 27: the number is in the next 1, 2, 4, 8 bytes
-
-    0 unsigned   1 negative (-1 - n)   2 byte string   3 text   4 list   5 map   6 tag   7 false true null floats
+"""Decodes the CBOR (RFC 8949) that an API server writes into the JSON value that it would serve.
 
     d9 d9 f7  a1  44 6b 69 6e 64  45 4f 72 64 65 72        magic, {"kind": "Order"}
 
@@ -11,8 +7,13 @@ an integer, because Go prints it like an integer.
 """
 
 import base64
-import struct
+import io
+import itertools
+import math
+from collections.abc import Callable, Iterator
 from typing import Any
+
+lazy import cbor2
 
 from backstay.errors import FormatError
 from backstay.formats.size_limits import MOST_VALUES
@@ -21,97 +22,72 @@ MAX_DEPTH = 128
 _BASE64_TAGS = {21: base64.urlsafe_b64encode, 22: base64.standard_b64encode}
 _WHOLE_LIMIT = 1e21
 """Go writes larger floats with an exponent."""
-
-_SIMPLE = {20: False, 21: True, 22: None, 23: None}
-_FLOATS = {25: struct.Struct(">e"), 26: struct.Struct(">f"), 27: struct.Struct(">d")}
+_READS_PER_VALUE = 4
+"""The name and the value of a field each begin with a header byte, which may be followed by a length byte."""
 
 
 def decode(data: bytes) -> Any:
     """Decode `data`, which may begin with the magic. Raises `FormatError`."""
-    reader = _Reader(data)
-    value = reader.value(0)
-    if reader.position != len(data):
-        raise FormatError("the CBOR value is followed by more bytes", offset=reader.position)
+    stream = _LimitedStream(data) if len(data) > MOST_VALUES else io.BytesIO(data)
+    decoder = cbor2.CBORDecoder(
+        stream,
+        semantic_decoders=_Tags(),
+        str_errors="replace",
+        read_size=1,
+        max_depth=MAX_DEPTH,
+        allow_indefinite=False,
+        strict_hashable_types=True,
+    )
+    try:
+        value = _as_json(decoder.decode(), itertools.count())
+    except (cbor2.CBORDecodeError, ValueError) as problem:
+        what = "CBOR is nested too deeply" if "nesting depth" in str(problem) else "CBOR is malformed"
+        raise FormatError(what, offset=stream.tell(), why=str(problem)) from problem
+    if stream.tell() != len(data):
+        raise FormatError("the CBOR value is followed by more bytes", offset=stream.tell())
     return value
 
 
-class _Reader:
-    """Reads values from `position` on. Refuses lists and maps with more elements than the data has bytes."""
+class _LimitedStream(io.BytesIO):
+    """A stream that stops cbor2 before it has filled the memory, because cbor2 has no limit on the number of values."""
 
-    def __init__(self, data: bytes) -> None:
-        self.data = data
-        self.position = 0
-        self._values_left = MOST_VALUES
+    _reads_left = _READS_PER_VALUE * MOST_VALUES
 
-    def value(self, depth: int) -> Any:
-        if depth > MAX_DEPTH:
-            raise FormatError("CBOR is nested too deeply", offset=self.position)
-        start = self.position
-        first = self._take(1)[0]
-        major, information = first >> 5, first & 31
-        if major == 7:
-            return self._simple(information, start)
-        argument = self._argument(information, start)
-        if major == 0:
-            return argument
-        if major == 1:
-            return -1 - argument
-        if major == 2 or major == 3:
-            return self._take(argument).decode("utf-8", "replace")
-        if major == 4:
-            self._reserve(argument, argument, start)
-            return [self.value(depth + 1) for _ in range(argument)]
-        if major == 5:
-            self._reserve(argument, argument * 2, start)
-            return dict(self._pair(depth + 1) for _ in range(argument))
-        return self._tagged(argument, depth)
+    def read(self, size: int | None = -1, /) -> bytes:
+        self._reads_left -= size == 1
+        if self._reads_left < 0:
+            raise _too_large()
+        return super().read(size)
 
-    def _pair(self, depth: int) -> tuple[str, Any]:
-        start = self.position
-        name = self.value(depth)
-        if not isinstance(name, str):
-            raise FormatError("the name of a CBOR field is not a string", offset=start)
-        return name, self.value(depth)
 
-    def _tagged(self, tag: int, depth: int) -> Any:
-        encode = _BASE64_TAGS.get(tag)
-        if encode is None:
-            return self.value(depth + 1)
-        start = self.position
-        first = self._take(1)[0]
-        if first >> 5 != 2:
-            raise FormatError(f"CBOR tag {tag} must be followed by a byte string", offset=start)
-        return encode(self._take(self._argument(first & 31, start))).decode("ascii")
+class _Tags(dict[int, Callable[[Any, bool], Any]]):
+    """The decoders of all tags. They replace those of cbor2, which create dates, sets and regular expressions."""
 
-    def _simple(self, information: int, start: int) -> Any:
-        if information in _SIMPLE:
-            return _SIMPLE[information]
-        layout = _FLOATS.get(information)
-        if layout is None:
-            raise FormatError(f"Kubernetes does not use the CBOR simple value {information}", offset=start)
-        number: float = layout.unpack(self._take(layout.size))[0]
-        if number - number != 0:
-            raise FormatError("a CBOR number is infinite or NaN", offset=start)
-        return int(number) if number.is_integer() and abs(number) < _WHOLE_LIMIT else number
+    def __missing__(self, tag: int) -> Callable[[Any, bool], Any]:
+        return lambda value, _: _BASE64_TAGS[tag](value) if tag in _BASE64_TAGS else value
 
-    def _argument(self, information: int, start: int) -> int:
-        if information < 24:
-            return information
-        if information > 27:
-            raise FormatError("a CBOR element has an indefinite length, which Kubernetes does not use", offset=start)
-        return int.from_bytes(self._take(1 << information - 24), "big")
 
-    def _take(self, size: int) -> bytes:
-        end = self.position + size
-        if end > len(self.data):
-            raise FormatError("CBOR is cut off", offset=len(self.data))
-        taken = self.data[self.position : end]
-        self.position = end
-        return taken
+def _as_json(value: Any, counter: Iterator[int]) -> Any:
+    if next(counter) > MOST_VALUES:
+        raise _too_large()
+    if isinstance(value, bytes):
+        return _as_text(value)
+    if isinstance(value, dict):
+        return {_as_text(name): _as_json(item, counter) for name, item in value.items()}
+    if isinstance(value, list):
+        return [_as_json(item, counter) for item in value]
+    if isinstance(value, float):
+        if not math.isfinite(value):
+            raise ValueError("a number is infinite or NaN")
+        return int(value) if value.is_integer() and abs(value) < _WHOLE_LIMIT else value
+    if isinstance(value, cbor2.CBORSimpleValue):
+        raise ValueError(f"Kubernetes does not use the simple value {value.value}")
+    return None if value is cbor2.undefined else value
 
-    def _reserve(self, elements: int, least_bytes: int, start: int) -> None:
-        if least_bytes > len(self.data) - self.position:
-            raise FormatError("a CBOR list or map has more elements than the value has bytes", offset=start)
-        self._values_left -= elements
-        if self._values_left < 0:
-            raise FormatError("CBOR is too large", offset=start, why=f"more than {MOST_VALUES:,} values")
+
+def _as_text(string: bytes | str) -> str:
+    return string.decode("utf-8", "replace") if isinstance(string, bytes) else string
+
+
+def _too_large() -> FormatError:
+    return FormatError("CBOR is too large", offset=0, why=f"more than {MOST_VALUES:,} values")
