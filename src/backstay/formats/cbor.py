@@ -22,8 +22,8 @@ MAX_DEPTH = 128
 _BASE64_TAGS = {21: base64.urlsafe_b64encode, 22: base64.standard_b64encode}
 _WHOLE_LIMIT = 1e21
 """Go writes larger floats with an exponent."""
-_READS_PER_VALUE = 4
-"""The name and the value of a field each begin with a header byte, which may be followed by a length byte."""
+_ONE_BYTE_FOLLOWS = frozenset(bytes([header]) for header in (*range(24, 256, 32), 0x41, 0x61))
+"""The headers of the items with a one-byte number or length, and of the strings with a single byte."""
 
 
 def decode(data: bytes) -> Any:
@@ -51,13 +51,19 @@ def decode(data: bytes) -> Any:
 class _LimitedStream(io.BytesIO):
     """A stream that stops cbor2 before it has filled the memory, because cbor2 has no limit on the number of values."""
 
-    _reads_left = _READS_PER_VALUE * MOST_VALUES
+    def __init__(self, data: bytes) -> None:
+        super().__init__(data)
+        self._headers_left = 2 * MOST_VALUES + 2  # field names, the magic and the root also have headers
+        self._last_header = b""
 
     def read(self, size: int | None = -1, /) -> bytes:
-        self._reads_left -= size == 1
-        if self._reads_left < 0:
+        data = super().read(size)
+        is_header = size == 1 and self._last_header not in _ONE_BYTE_FOLLOWS
+        self._last_header = data if is_header else b""
+        self._headers_left -= is_header
+        if self._headers_left < 0:
             raise _too_large()
-        return super().read(size)
+        return data
 
 
 class _Tags(dict[int, Callable[[Any, bool], Any]]):

@@ -4,6 +4,7 @@ import base64
 import struct
 from typing import Any
 
+import cbor2
 import pytest
 
 from backstay.errors import FormatError
@@ -240,6 +241,19 @@ def test_cbor_as_the_api_server_writes_it(data: str, value: Any) -> None:
 def test_cbor_that_is_damaged_or_claims_much_is_refused(data: str) -> None:
     with pytest.raises(FormatError):
         cbor.decode(bytes.fromhex(data))
+
+
+@pytest.mark.parametrize("value", [0, 200, b"a", b"a" * 30, {}], ids=repr)
+def test_cbor_may_have_exactly_the_maximum_number_of_values(value: object, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cbor, "MOST_VALUES", 50)
+
+    def fields(count: int) -> bytes:
+        return b"\xd9\xd9\xf7" + cbor2.dumps({b"%030d" % number: value for number in range(count)})
+
+    assert len(cbor.decode(fields(50))) == 50
+    for too_many in (fields(51), cbor2.dumps([value] * 51)):
+        with pytest.raises(FormatError, match="too large"):
+            cbor.decode(too_many)
 
 
 def test_the_type_of_a_kind_is_found_by_its_group() -> None:
