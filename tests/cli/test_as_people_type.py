@@ -74,6 +74,15 @@ def test_the_recovery_kit_opens_backups_as_it_was_pasted(user: UserSession, form
     user.type("recipient", "remove", "near", "operator", "--root-key=~/pasted", "--dry-run", status=2)
 
 
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "cp1252"])
+def test_a_key_in_another_encoding_gets_a_request_for_utf_8(user: UserSession, encoding: str) -> None:
+    key = user.root / "operator.key"
+    key.write_text(key.read_text() + "# Z\u00fcrich\n", encoding=encoding)
+    error = user.type("restore", "near", "--to", "restored.db", "--identity", key, status=7)[1]
+    assert "save the file as UTF-8" in error
+    assert "AGE-SECRET-KEY-1" not in error
+
+
 def test_no_arguments_and_a_full_disk_give_no_traceback() -> None:
     assert not wants_json(OSError("No space left on device"), [], {})
 

@@ -51,11 +51,10 @@ def test_the_output_is_yaml_that_contains_the_configuration(
     assert container["image"] == "registry.example/backstay:1"
 
 
-def test_a_configuration_of_another_encoding_is_deployed_as_text(
+def test_a_configuration_is_deployed_without_its_byte_order_mark(
     configuration: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """`config check` takes what PowerShell writes, and so must who deploys it."""
-    configuration.write_text(CONFIGURATION, encoding="utf-16")
+    configuration.write_text(CONFIGURATION, encoding="utf-8-sig")
     _, settings, _ = yaml.safe_load_all(deploy(capsys, configuration, "cronjob"))
     assert settings["data"]["backstay.toml"] == CONFIGURATION
 

@@ -346,10 +346,18 @@ def test_sftp_speaks_only_to_a_server_it_knows(sftp_server: SftpServer, tmp_path
     assert first_call() == []
 
 
+def test_sftp_asks_for_known_hosts_in_utf_8(sftp_server: SftpServer, tmp_path: Path) -> None:
+    known = tmp_path / "known_hosts"
+    known.write_text(sftp_server.known_hosts.read_text(), encoding="utf-16")
+    environment = {**sftp_server.environment, "BACKSTAY_SFTP_KNOWN_HOSTS": str(known)}
+    with pytest.raises(errors.StorageHostUnknown, match="not UTF-8"):
+        open_store(sftp_server.location(sftp_server.directory("utf-16")), environment).list()
+
+
 def test_sftp_reads_its_files_as_windows_saves_them(sftp_server: SftpServer, tmp_path: Path) -> None:
     saved = {name: tmp_path / name for name in sftp_server.environment}
     for name, file in saved.items():
-        file.write_text(Path(sftp_server.environment[name]).read_text(), encoding="utf-16", newline="\r\n")
+        file.write_text(Path(sftp_server.environment[name]).read_text(), encoding="utf-8-sig", newline="\r\n")
     location = sftp_server.location(sftp_server.directory("windows"))
     store = open_store(location, {name: str(file) for name, file in saved.items()})
     try:

@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from backstay.config.problems import PAGE, KeyPath, nearest
-from backstay.text.encoding import odd_character
+from backstay.text.odd_characters import odd_character
 
 _SYNTAX_HINTS = (
     ("Cannot overwrite", "remove one of the two"),

@@ -18,7 +18,7 @@ from backstay.config.problems import PAGE, Mistake
 from backstay.config.sections import DocumentReader
 from backstay.config.toml_lines import lines_of_keys
 from backstay.policy.tiers import BUILT_IN
-from backstay.text.encoding import decode_text, line_at
+from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 from backstay.text.plural import counted
 lazy from backstay.config.hints import syntax_mistake
 
@@ -82,9 +82,7 @@ def read(content: bytes) -> Reading:
     try:
         text = text_with_newlines(content)
     except UnicodeDecodeError as problem:
-        return _unreadable(
-            line_at(content, problem.start), f"it is not UTF-8: {problem.reason}", "save the file as UTF-8"
-        )
+        return _unreadable(undecodable_line(problem), "it is not UTF-8", SAVE_AS_UTF_8)
     if len(content) > LARGEST_FILE:
         return _unreadable(1, f"it is larger than {LARGEST_FILE} bytes", "name a configuration file")
     for number, line in enumerate(text.split("\n"), start=1):
@@ -109,7 +107,7 @@ def read(content: bytes) -> Reading:
 
 def text_with_newlines(content: bytes) -> str:
     """The text of a file, with the line ends of Unix. Raises `UnicodeDecodeError`."""
-    return decode_text(content).replace("\r\n", "\n").replace("\r", "\n")
+    return content.decode("utf-8-sig").replace("\r\n", "\n").replace("\r", "\n")
 
 
 def _unreadable(line: int, problem: str, suggestion: str) -> Reading:

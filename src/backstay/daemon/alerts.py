@@ -58,7 +58,6 @@ from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import unexpected
 from backstay.telemetry import Reporter
-from backstay.text.encoding import decode_text
 from backstay.text.values import span_text
 
 _STRING_OR_COMMENT = r""""(?:[^"\\\n]|\\.)*"|'[^'\n]*'|#.*"""
@@ -117,7 +116,7 @@ def tell_invalid_configuration(
 ) -> None:
     """Send the alert about a backstay.toml with a mistake, with the settings of those lines that can still be read."""
     with suppress(OSError, ValueError, errors.BackstayError):
-        text = decode_text(file.read_bytes())
+        text = file.read_bytes().decode("utf-8-sig", "replace")
         settings = dict(_HOST_SETTING.findall(text))
         state = Path(_toml_text(settings["state_dir"])) if "state_dir" in settings else None
         alert = tuple(_valid_receivers(settings.get("alert", "")))

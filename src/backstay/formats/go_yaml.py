@@ -4,7 +4,7 @@
     enabled: yes       true
     ---                the end of the first document; `load_yaml` does not read later ones
 
-It also reads UTF-16 with a byte-order mark, as Windows programs save it. Pure.
+Pass a file as bytes, so that the parser decodes it as Go does: as UTF-8, or as UTF-16 if it has a byte-order mark. Pure.
 """
 
 import re
@@ -14,7 +14,7 @@ from typing import Any
 
 lazy import yaml
 
-from backstay.text.encoding import decode_text, odd_line
+from backstay.text.odd_characters import SAVE_AS_UTF_8, odd_line
 lazy from backstay.formats.yaml_limits import require_bounded
 
 _TAG = "tag:yaml.org,2002:"
@@ -54,10 +54,9 @@ def load_yaml(content: bytes | str) -> Any:
 
 def load_documents(content: bytes | str, *, only_first: bool = False) -> Iterator[Any]:
     """Each document, as Helm and Talos read them. Raises like `load_yaml`."""
-    text = decode_text(content) if isinstance(content, bytes) else content
     try:
-        require_bounded(text, _loader(), only_first=only_first)
-        loader = _loader()(text)
+        require_bounded(content, _loader(), only_first=only_first)
+        loader = _loader()(content)
         while loader.check_node() and (node := loader.get_node()) is not None:
             yield loader.construct_document(node)
             if only_first:
@@ -65,10 +64,28 @@ def load_documents(content: bytes | str, *, only_first: bool = False) -> Iterato
     except yaml.MarkedYAMLError as problem:
         mark = problem.problem_mark or problem.context_mark
         line = mark.line + 1 if mark is not None else 1
-        number, odd, _ = odd_line(text, line)
+        text = content.decode(errors="replace") if isinstance(content, bytes) else content
+        number, odd, _ = odd_line(text.replace("\0", ""), line)
         why = f"the line has {odd}" if odd else problem.problem or "it is not YAML"
         raise ValueError(f"line {number or line}: {why}") from problem
+    except yaml.reader.ReaderError as problem:
+        raise _not_text(problem) from None
     except yaml.YAMLError as problem:
         raise ValueError(" ".join(str(problem).split())) from problem
     except (LookupError, AttributeError, TypeError) as problem:  # PyYAML does not check a value against its tag
         raise ValueError("a value does not match its tag") from problem
+
+
+def yaml_text(content: bytes) -> str:
+    """Return the text of a YAML file as the parser decodes it, for callers that keep or edit the text. Raises `ValueError`."""
+    try:
+        encoding = yaml.reader.Reader(content).encoding
+    except yaml.reader.ReaderError as problem:
+        raise _not_text(problem) from None
+    return content.decode(encoding).removeprefix("\ufeff")
+
+
+def _not_text(problem: yaml.reader.ReaderError) -> ValueError:
+    return ValueError(
+        f"the file is not UTF-8 or has a control character at position {problem.position}: {SAVE_AS_UTF_8}"
+    )

@@ -75,10 +75,10 @@ class _Counter:
             parent.depth = max(parent.depth, size.depth)
 
 
-def require_bounded(text: str, loader: type[Any], *, only_first: bool = False) -> None:
-    """Raise `ValueError` if the documents in `text` exceed a limit together. Also raises the syntax errors of `loader`."""
+def require_bounded(content: bytes | str, loader: type[Any], *, only_first: bool = False) -> None:
+    """Raise `ValueError` if the documents in `content` exceed a limit together. Also raises the syntax errors of `loader`."""
     counter = _Counter(MOST_VALUES_IN_PYTHON if issubclass(loader, yaml.parser.Parser) else MOST_VALUES)
-    for event in yaml.parse(text, loader):
+    for event in yaml.parse(content, loader):
         counter.count(event)
         if only_first and isinstance(event, yaml.DocumentEndEvent):
             return

@@ -184,7 +184,7 @@ def _containers(manifests: Iterable[Path]) -> Iterator[tuple[str, Mapping[str, o
     """The containers and init containers, each with the name of its pod. Like the kubelet, this skips files that are not pods."""
     for path in manifests:
         try:
-            pod = mapping_of(load_yaml(HostFiles(path.parent).read(path.name)))
+            pod = mapping_of(load_yaml(HostFiles(path.parent).read_bytes(path.name)))
         except OSError, ValueError:
             continue
         name, spec = str(mapping_of(pod.get("metadata")).get("name") or path.name), mapping_of(pod.get("spec"))

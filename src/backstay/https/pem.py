@@ -10,8 +10,6 @@ import binascii
 import re
 from typing import NamedTuple
 
-from backstay.text.encoding import decode_leniently
-
 _BLOCK = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----", re.DOTALL)
 _HEADERS = re.compile(rb"\s*(?:[A-Za-z-]+:[^\n]*\n)+")
 
@@ -54,7 +52,7 @@ def blocks_of(content: bytes) -> list[Block]:
 def tidy_pem(content: bytes) -> bytes:
     """The same certificates and keys, without indentation and empty lines. Content without PEM stays as it is."""
     # Text above a certificate may be in any encoding, and Latin-1 decodes all bytes.
-    text = decode_leniently(content, "latin-1")
+    text = content.removeprefix(b"\xef\xbb\xbf").decode("latin-1")
     if "-----BEGIN " not in text:
         return content
     lines: list[str] = []

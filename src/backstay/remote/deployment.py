@@ -62,7 +62,6 @@ from backstay.runtime import file_status, machine
 from backstay.runtime.child_processes import program_of
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
 from backstay.telemetry import Reporter, SilentReporter
-from backstay.text.encoding import decode_text
 from backstay.text.file_references import referenced_file
 
 
@@ -214,7 +213,8 @@ def read_setup(session: Session) -> Setup | None:
     file = host_root(session.environment) / SYSTEM_CONFIGURATION.relative_to("/")
     if not file_status.exists(file):
         return None
-    setup = Setup(configuration=decode_text(file.read_bytes()), receivers=referenced_values(load(file).receivers))
+    receivers = referenced_values(load(file).receivers)
+    setup = Setup(configuration=file.read_bytes().decode("utf-8-sig"), receivers=receivers)
     return replace(setup, variables=_Installation(session, setup).variables)
 
 
@@ -316,7 +316,8 @@ class _Installation:
         self._setup = setup
         self.root = host_root(session.environment)
         self.file = self.root / SYSTEM_CONFIGURATION.relative_to("/")
-        self.old_text = decode_text(self.file.read_bytes()) if file_status.exists(self.file) else None
+        # `_adapted_text` loads the file, and so reports a wrong encoding.
+        self.old_text = self.file.read_bytes().decode("utf-8-sig", "replace") if file_status.exists(self.file) else None
         adapted = self._adapted_text()
         self.keeps_own_file = adapted is None
         self.text = adapted or self.old_text or ""

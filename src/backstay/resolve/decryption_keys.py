@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from backstay import errors
+from backstay.formats.go_yaml import yaml_text
 from backstay.runtime.small_files import read_small
-from backstay.text.encoding import decode_text, line_at
 lazy from backstay.kube.encryption import Decryption, plugin_at, read_configuration, read_local_keys
 lazy from backstay.kube.encryption.decryption import JoinedDecryption
 lazy from backstay.kube.encryption.talos import as_encryption_configuration
@@ -42,9 +42,9 @@ def decryption_of(
 
 
 def read_text(path: Path) -> str:
-    """The text of a file, in any usual encoding. Raises `SourceUnreadable`, `EncryptionConfigInvalid`."""
+    """Return the text of a YAML file. Raises `SourceUnreadable`, `EncryptionConfigInvalid`."""
     try:
-        return decode_text(read_small(path))
+        return yaml_text(read_small(path))
     except OSError as problem:
         if problem.errno == errno.EFBIG:
             raise errors.EncryptionConfigInvalid(
@@ -57,7 +57,7 @@ def read_text(path: Path) -> str:
             why=problem.strerror or "",
             next_step=_CHECK_PATH if is_missing else "",
         ) from problem
-    except UnicodeDecodeError as problem:
+    except ValueError as problem:
         raise errors.EncryptionConfigInvalid(
-            f"`{path}` is not a text file", where=f"{path}:{line_at(problem.object, problem.start)}", why=problem.reason
+            f"`{path}` is not a text file", where=str(path), why=str(problem)
         ) from problem

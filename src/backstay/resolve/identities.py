@@ -13,7 +13,7 @@ from backstay.runtime import file_status
 from backstay.runtime.small_files import read_small
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
-from backstay.text.encoding import decode_text
+from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 lazy from backstay.crypto import is_for_age
 lazy from backstay.crypto.identity_files import read_age_identities
 lazy from backstay.host.discovery import discover
@@ -106,13 +106,13 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
             found.append(text)
             continue
         try:
-            lines = [line.strip() for line in decode_text(read_small(path)).splitlines()]
+            lines = [line.strip() for line in read_small(path).decode("utf-8-sig").splitlines()]
         except (OSError, UnicodeDecodeError) as problem:
             raise errors.RecipientInvalid(
                 "cannot read the file that lists the recipients",
                 where=text,
                 why=str(problem),
-                next_step="specify a text file that this user can read, with one public key on each line",
+                next_step="specify a UTF-8 text file that this user can read, with one public key on each line",
             ) from problem
         inside = [line for line in lines if is_for_age(line)]
         if not inside and any(line.startswith("-----BEGIN PGP PUBLIC") for line in lines):
@@ -170,6 +170,10 @@ def read_identity(
             next_step=step,
         ) from problem
     try:
-        return decode_text(content)
-    except UnicodeDecodeError:
-        return content.decode("latin-1")  # keys are ASCII; only comments may contain other characters
+        return content.decode("utf-8-sig")
+    except UnicodeDecodeError as problem:
+        raise kind(
+            "the key file is not UTF-8 text",
+            where=f"{path}:{undecodable_line(problem)}",
+            next_step=f"{SAVE_AS_UTF_8}, or check that it is the right file",
+        ) from None

@@ -6,6 +6,7 @@ directory or file. If neither exists, the error suggests the nearest name.
 
 import os
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -13,7 +14,6 @@ from backstay import errors
 from backstay.errors.suggest import advice, fragment
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.runtime import file_status
-from backstay.text.encoding import decode_text
 lazy from backstay.blobs.hints import translated
 lazy from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 lazy from backstay.config.parser import load
@@ -48,8 +48,9 @@ def look_up(
     try:
         configuration = load(file)
     except errors.BackstayError:
-        if is_there and f"repositories.{text}]" not in decode_text(file.read_bytes()):
-            return None  # `text` is an existing directory, so the mistake in the configuration does not matter
+        with suppress(UnicodeDecodeError):
+            if is_there and f"repositories.{text}]" not in file.read_bytes().decode("utf-8-sig"):
+                return None  # `text` is an existing directory, so the mistake in the configuration does not matter
         raise
     entry = configuration.repositories.get(text)
     if entry is None:

@@ -13,8 +13,6 @@ from typing import NamedTuple
 
 lazy import yaml
 
-from backstay.text.encoding import decode_text
-
 _CONFIGURATIONS = (
     "/var/lib/kubelet/config.yaml",  # kubeadm
     "/etc/kubernetes/kubelet.conf",  # OpenShift
@@ -88,7 +86,7 @@ def _texts(root: Path, patterns: Sequence[str]) -> Iterator[str]:
         relative = os.path.normpath(f"/{pattern}").lstrip("/")
         for name in sorted(glob.glob(relative, root_dir=root, recursive=True), key=lambda name: name.split("/")):
             with contextlib.suppress(OSError, ValueError), (root / name).open("rb") as file:
-                yield decode_text(file.read(_LARGEST_BYTES))
+                yield file.read(_LARGEST_BYTES).decode("utf-8-sig")
 
 
 def _field_in(text: str, field: str) -> object:

@@ -373,7 +373,6 @@ repositories = ["near"]
 """
 SAVED = {
     "a byte-order mark": b"\xef\xbb\xbf" + PLAIN.encode(),
-    "UTF-16": PLAIN.encode("utf-16"),
     "line ends of Windows": PLAIN.replace("\n", "\r\n").encode(),
     "line ends of old Macs": PLAIN.replace("\n", "\r").encode(),
     "capitals": PLAIN.replace("critical", "Critical").encode(),
@@ -400,6 +399,18 @@ def test_a_character_that_no_eye_sees_is_named_with_its_line(old: str, new: str,
     (mistake,) = read(PLAIN.replace(old, new, 1).encode()).mistakes
     assert mistake.line == line
     assert cause in mistake.problem
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252"])
+@pytest.mark.parametrize("text", [PLAIN + "# Z\u00fcrich\n", "# Z\u00fcrich\n" + PLAIN])
+def test_another_encoding_gets_a_request_for_utf_8(text: str, encoding: str) -> None:
+    (mistake,) = read(text.encode(encoding)).mistakes
+    assert mistake.suggestion == "save the file as UTF-8"
+
+
+def test_utf_16_without_a_mark_is_named_although_it_is_valid_utf_8() -> None:
+    (mistake,) = read(PLAIN.encode("utf-16-le")).mistakes
+    assert mistake.suggestion == "save the file as UTF-8"
 
 
 def test_an_empty_file_fails_the_check(tmp_path: Path) -> None:

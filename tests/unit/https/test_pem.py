@@ -14,7 +14,6 @@ PEM = "-----BEGIN CERTIFICATE-----\nAAAA\nBBBB\n-----END CERTIFICATE-----\n"
     [
         PEM.encode(),
         PEM.encode("utf-8-sig"),
-        PEM.encode("utf-16"),
         PEM.replace("\n", "\r\n").encode(),
         textwrap.indent(PEM, "    ").encode(),
         PEM.replace("\n", "\n\n").encode(),

@@ -83,7 +83,6 @@ def test_a_merge_patch_merges_the_lists_of_built_in_types_by_name_and_replaces_o
         NO_REPLICAS,
         f"---\napiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\npatches:\n{NO_REPLICAS}---\n",
         NO_REPLICAS.replace("\n", "\r\n").encode("utf-8-sig"),
-        NO_REPLICAS.replace("\n", "\r\n").encode("utf-16"),
         json.dumps([{"target": {"name": "w.*"}, "patch": {"spec": {"replicas": 0}}}], indent="\t"),
         "- target: {labelSelector: tier=front, version: v1}\n  patch: '{metadata: {name: any}, spec: {replicas: 0}}'",
         "- path: beside.yaml",
@@ -163,3 +162,9 @@ def test_a_patch_that_names_a_core_object_leaves_the_same_kind_of_another_group(
     patcher = patcher_of("- patch: {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {a: 1}}", tmp_path)
     for group, patched in (("", {"spec": {"a": 1}, "metadata": {}}), ("serving.knative.dev", {})):
         assert patcher.apply(Identity(group, "v1", "services", "Service", "shop", "web"), {}) == patched
+
+
+def test_a_patch_file_in_another_encoding_gets_a_request_for_utf_8(tmp_path: Path) -> None:
+    with pytest.raises(errors.PatchInvalid) as caught:
+        patcher_of(NO_REPLICAS.encode("utf-16"), tmp_path)
+    assert caught.value.next_step == "save the file as UTF-8"

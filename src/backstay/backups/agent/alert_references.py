@@ -11,7 +11,6 @@ from typing import NamedTuple
 from backstay.backups.agent.alert_receivers import Receiver, read_receiver, read_receivers
 from backstay.errors.findings import Finding, Route, Severity, declare
 from backstay.runtime.small_files import read_small
-from backstay.text.encoding import decode_text
 from backstay.text.file_references import referenced_file
 
 ALERT_UNRESOLVED = declare(
@@ -55,7 +54,7 @@ def is_secret(setting: str) -> bool:
 def read_reference(file: Path) -> str | Unresolved:
     """Return the receiver that `file` contains. The reason for a failure never quotes the contents."""
     try:
-        text = decode_text(read_small(file)).strip()
+        text = read_small(file).decode("utf-8-sig").strip()
         is_program = text.startswith("/")  # its arguments may span several lines, as in backstay.toml
         if len(text.splitlines()) != 1 and not is_program:
             return Unresolved(file, "the file must contain exactly one line")

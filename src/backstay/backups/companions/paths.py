@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
-from backstay.text.encoding import decode_text
+from backstay.formats.go_yaml import yaml_text
 lazy from backstay.kube.encryption.talos import as_encryption_configuration
 lazy from backstay.repository.points.companions import CompanionFile
 
@@ -113,5 +113,5 @@ def encryption_configurations(files: Iterable[CompanionFile]) -> Iterator[str]:
     """The text of each EncryptionConfiguration among `files`."""
     for file in files:
         if has_encryption_keys(file.listed.kind, file.content):
-            with suppress(UnicodeError):  # such as an editor's swap file
-                yield as_encryption_configuration(decode_text(file.content))
+            with suppress(ValueError):  # such as an editor's swap file
+                yield as_encryption_configuration(yaml_text(file.content))

@@ -245,7 +245,7 @@ def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
     """The files that the flags of the static pods name, and those of the control plane's units and containers."""
     for manifest in files.names(files.host_path(found.manifests), "[!.]*"):
         try:
-            for container in read_pod(files.read(manifest)).containers:
+            for container in read_pod(files.read_bytes(manifest)).containers:
                 program = next((name for name in CONTROL_PLANE if container.arguments_of(name) is not None), "")
                 words = container.arguments_of(program) if program else container.words
                 yield from places_of_flags(files, program, words or (), container.on_host)
@@ -265,7 +265,7 @@ def _of_mounts(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
     """
     for manifest in files.names(files.host_path(found.manifests), "[!.]*"):
         with contextlib.suppress(OSError, ValueError):  # discovery reports it
-            for container in read_pod(files.read(manifest)).containers:
+            for container in read_pod(files.read_bytes(manifest)).containers:
                 programs = [name for name in (*CONTROL_PLANE, "backstay") if container.arguments_of(name) is not None]
                 if "etcd" in programs or "backstay" in programs:
                     continue

@@ -22,7 +22,7 @@ from backstay.errors.suggest import ROUTINE, suggest
 from backstay.https.pem import tidy_pem
 from backstay.runtime import file_status
 from backstay.runtime.small_files import read_small
-from backstay.text.encoding import decode_leniently
+from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
 KEEPALIVE_SECONDS, KEEPALIVES = 15.0, 4  # finds a dead connection after a minute
 CONNECT_SECONDS = 20.0
@@ -190,7 +190,7 @@ class SftpConnection:
             password=options.password or None,
             client_keys=self._keys() or None,
             agent_path=options.agent or None,
-            known_hosts=asyncssh.import_known_hosts(decode_leniently(read_small(options.known_hosts, 16 << 20))),
+            known_hosts=self._known_hosts(),
             preferred_auth="publickey,password,keyboard-interactive",
             gss_host=None,
             connect_timeout=CONNECT_SECONDS,
@@ -206,6 +206,17 @@ class SftpConnection:
             connection.abort()
             raise
         return _Session(connection, client)
+
+    def _known_hosts(self) -> asyncssh.SSHKnownHosts:
+        file = self.options.known_hosts
+        try:
+            return asyncssh.import_known_hosts(read_small(file, 16 << 20).decode("utf-8-sig"))
+        except UnicodeDecodeError as problem:
+            raise errors.StorageHostUnknown(
+                "the file of known SSH hosts is not UTF-8",
+                where=f"{file}:{undecodable_line(problem)}",
+                next_step=SAVE_AS_UTF_8,
+            ) from None
 
     async def _create_root(self, client: asyncssh.SFTPClient) -> None:
         """Create the missing directory if the options allow it. Otherwise raises `StorageAbsent`."""

@@ -238,7 +238,7 @@ def _visible_authority(facts: Facts, etcd: Installation, server: ApiServerFacts)
     files = HostFiles(facts.root)
     if server.unit:
         return files.host_path(authority), ()
-    container = read_pod(files.read(files.host_path(server.manifest))).container_of(API_SERVER)
+    container = read_pod(files.read_bytes(files.host_path(server.manifest))).container_of(API_SERVER)
     if inside := container.inside(files.host_path(authority)):
         return inside, ()
     assert isinstance(server.settings, Installation)

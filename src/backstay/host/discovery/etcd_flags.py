@@ -117,9 +117,9 @@ def of_image(image: str) -> dict[str, str]:
     return dict(_OF_BITNAMI) if re.search(r"bitnami\w*/", image) else {}
 
 
-def of_yaml(text: str) -> dict[str, str]:
+def of_yaml(content: bytes | str) -> dict[str, str]:
     """The flags in a file for --config-file. Raises `ValueError` if it is not such a file."""
-    settings = load_yaml(text)
+    settings = load_yaml(content)
     if not isinstance(settings, Mapping):
         raise ValueError("the file contains no settings of etcd")
     flags: dict[str, str] = {}
@@ -147,12 +147,12 @@ class SettingsFile(NamedTuple):
     problem: str = ""
 
 
-def of_file(text: str) -> SettingsFile:
+def of_file(content: bytes) -> SettingsFile:
     """The flags in a file for --config-file. If the file has a mistake, only lines of the form `name: value` are read."""
     try:
-        return SettingsFile(of_yaml(text))
+        return SettingsFile(of_yaml(content))
     except ValueError as problem:
-        return SettingsFile(dict(_SIMPLE_LINE.findall(text)), str(problem))
+        return SettingsFile(dict(_SIMPLE_LINE.findall(content.decode("utf-8-sig", "replace"))), str(problem))
 
 
 def _text(value: object) -> str:

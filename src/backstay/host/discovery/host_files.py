@@ -12,7 +12,7 @@ from enum import Enum
 from pathlib import Path
 
 from backstay.runtime import file_status
-from backstay.text.encoding import decode_text
+from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
 SIZE_LIMIT_BYTES = 1 << 20
 """A larger file is refused: it cannot be a manifest, a unit or a settings file."""
@@ -64,7 +64,10 @@ class HostFiles:
 
     def read(self, host_path: str) -> str:
         """The text of a file. Raises `OSError`, and `ValueError` if the file is too large or not text."""
-        return decode_text(self.read_bytes(host_path))
+        try:
+            return self.read_bytes(host_path).decode("utf-8-sig")
+        except UnicodeDecodeError as problem:
+            raise ValueError(f"line {undecodable_line(problem)} is not UTF-8: {SAVE_AS_UTF_8}") from None
 
     def read_bytes(self, host_path: str) -> bytes:
         """The content of a file. Raises `OSError`, and `ValueError` for a file that is too large."""

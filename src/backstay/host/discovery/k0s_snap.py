@@ -162,7 +162,7 @@ def _host_name(files: HostFiles) -> str:
 
 def _configuration(files: HostFiles, path: str) -> object:
     try:
-        return load_yaml(files.read(path))
+        return load_yaml(files.read_bytes(path))
     except OSError, ValueError:
         return None
 

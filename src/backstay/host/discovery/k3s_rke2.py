@@ -130,7 +130,7 @@ def read_etcd(files: HostFiles, server: Server) -> Installation:
     """The server's own etcd, from its settings file. Raises `ValueError` if that file cannot be understood."""
     tls, data = f"{server.directory}/tls/etcd", server.etcd_directory
     settings = (
-        etcd_flags.of_yaml(files.read(f"{data}/config")) if files.why_unreadable(f"{data}/config") is None else {}
+        etcd_flags.of_yaml(files.read_bytes(f"{data}/config")) if files.why_unreadable(f"{data}/config") is None else {}
     )
     pairs = [Pair(f"{tls}/{name}.crt", f"{tls}/{name}.key") for name in ("client", "server-client")]
     choice = credentials.choose(files, f"{tls}/server-ca.crt", pairs)
@@ -217,8 +217,8 @@ def _read_configurations(
     unreadable: dict[str, OSError | ValueError] = {}
     for path in paths:
         try:
-            text = files.read(path)
-            configured[path] = etcd_flags.of_yaml(text) if load_yaml(text) is not None else {}
+            content = files.read_bytes(path)
+            configured[path] = etcd_flags.of_yaml(content) if load_yaml(content) is not None else {}
         except FileNotFoundError, NotADirectoryError:
             continue
         except (OSError, ValueError) as problem:

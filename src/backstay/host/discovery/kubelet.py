@@ -37,7 +37,7 @@ def static_pods(files: HostFiles, paths: list[str]) -> Iterator[StaticPod]:
     """The pods in the files `paths`. Files that are not a pod's manifest are skipped, as the kubelet does."""
     for path in paths:
         try:
-            pod = read_pod(files.read(path))
+            pod = read_pod(files.read_bytes(path))
         except OSError, ValueError:
             continue
         yield StaticPod(files.path(path), pod.name, pod.programs)

@@ -102,9 +102,9 @@ class Pod:
         return frozenset(names.union(name for name in CONTROL_PLANE if any(map(_starts(name), self.containers))))
 
 
-def read_pod(text: str) -> Pod:
-    """The pod of a manifest in YAML or JSON. Raises `ValueError` if `text` is not a pod's manifest."""
-    pod = load_yaml(text)
+def read_pod(content: bytes | str) -> Pod:
+    """The pod of a manifest in YAML or JSON. Raises `ValueError` if `content` is not a pod's manifest."""
+    pod = load_yaml(content)
     if pod is None:
         raise ValueError(EMPTY)
     if not isinstance(pod, Mapping) or pod.get("kind") != "Pod":

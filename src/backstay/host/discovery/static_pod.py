@@ -22,7 +22,7 @@ _SERVING_FILES = ("tls-cert-file", "tls-private-key-file", "client-ca-file")
 
 def read_etcd(files: HostFiles, host_path: str, kind: InstallationKind) -> Installation:
     """The etcd of the static pod in `host_path`. Raises `OSError`, and `ValueError` with the mistake in the file."""
-    pod = read_pod(files.read(host_path))
+    pod = read_pod(files.read_bytes(host_path))
     container = pod.container_of("etcd")
     settings, settings_problem = _etcd_settings(files, pod, container)
     typed = etcd_flags.of_words(container.arguments_of("etcd") or ())
@@ -72,7 +72,7 @@ def _unmounted(outside: Mapping[str, str | None], container: Container, files: H
 
 def read_api_server(files: HostFiles, host_path: str) -> Installation:
     """The etcd that an API server uses. Raises the same errors as `read_etcd`."""
-    container = read_pod(files.read(host_path)).container_of("kube-apiserver")
+    container = read_pod(files.read_bytes(host_path)).container_of("kube-apiserver")
     return describe_api_server(files, host_path, container.arguments_of("kube-apiserver") or (), container.on_host)
 
 
@@ -102,7 +102,7 @@ def describe_api_server(
 
 def read_flags(files: HostFiles, host_path: str, program: str) -> Mapping[str, str]:
     """The flags of `program` in a static pod. Raises the same errors as `read_etcd`."""
-    container = read_pod(files.read(host_path)).container_of(program)
+    container = read_pod(files.read_bytes(host_path)).container_of(program)
     return etcd_flags.of_words(container.arguments_of(program) or ())
 
 
@@ -129,7 +129,7 @@ def _etcd_settings(files: HostFiles, pod: Pod, container: Container) -> etcd_fla
     settings = etcd_flags.of_variables(variables) | etcd_flags.of_words(container.arguments_of("etcd") or ())
     problem = ""
     if path := settings.get("config-file"):
-        read, problem = etcd_flags.of_file(files.read(container.on_host(path) or path))
+        read, problem = etcd_flags.of_file(files.read_bytes(container.on_host(path) or path))
         settings = {"config-file": path, **read}
     if isinstance(urls := pod.annotations.get(_ANNOTATED_URLS), str):
         settings.setdefault("advertise-client-urls", urls)

@@ -100,7 +100,9 @@ def read_unit(files: HostFiles, host_path: str) -> Installation:
 def read_settings(files: HostFiles, host_path: str) -> Installation:
     """The etcd of a settings file for which no unit was found. Raises the same errors as `read_unit`."""
     variables = systemd_syntax.variables(files.read_bytes(host_path))
-    settings = etcd_flags.of_variables(variables) or ({} if variables else etcd_flags.of_yaml(files.read(host_path)))
+    settings = etcd_flags.of_variables(variables) or (
+        {} if variables else etcd_flags.of_yaml(files.read_bytes(host_path))
+    )
     if not settings:
         raise ValueError("the file contains no settings of etcd")
     service = systemd_unit.UnitService([host_path], "", variables, _USUAL_PLACE)
@@ -161,7 +163,7 @@ def describe(
     settings_problem = ""
     if "config-file" in settings:  # etcd then ignores its variables and other flags
         path = on_host(settings["config-file"]) or settings["config-file"]
-        read, settings_problem = etcd_flags.of_file(files.read(path))
+        read, settings_problem = etcd_flags.of_file(files.read_bytes(path))
         settings = {"config-file": settings["config-file"], **read}
         sources.append(path)
     own = Pair(service.variables.get("ETCDCTL_CERT", ""), service.variables.get("ETCDCTL_KEY", ""))

@@ -15,7 +15,6 @@ from dataclasses import dataclass, field
 
 from backstay.host.discovery import command_lines, systemd_syntax
 from backstay.host.discovery.host_files import HostFiles, Presence
-from backstay.text.encoding import marked_encoding
 
 DIRECTORIES = (
     "/etc/systemd/system",
@@ -150,8 +149,7 @@ def read_service(files: HostFiles, path: str) -> UnitService:
             elif name == "SourcePath" and files.is_file(value):
                 sources[0] = value
     if not lines.commands:
-        if marked_encoding(files.read_bytes(own)) not in ("", "utf-8"):
-            raise ValueError("the unit is saved as UTF-16, which systemd cannot read: save it as UTF-8")
+        files.read(own)  # raises a more specific error if the unit is not UTF-8, which systemd cannot read either
         raise ValueError("the systemd unit has no ExecStart=")
     variables: dict[str, str] = {}
     for line in lines.assignments:

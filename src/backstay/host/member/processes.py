@@ -53,7 +53,7 @@ def _settings_of(process: Process) -> Maybe[Mapping[str, str]]:
     if file := settings.get("config-file"):
         files = HostFiles(process.container_root or Path("/"))
         try:
-            return etcd_flags.of_yaml(files.read(posixpath.join(_working_directory_of(process), file)))
+            return etcd_flags.of_yaml(files.read_bytes(posixpath.join(_working_directory_of(process), file)))
         except OSError, ValueError:
             return unknown_owner(process, f"its settings in {file} cannot be read")
     return settings

@@ -21,7 +21,6 @@ from backstay.errors.suggest import advice
 from backstay.resolve.change_lock import locked_directory
 from backstay.resolve.secret_directory import save_secret, secret_directory
 from backstay.telemetry import Reporter
-from backstay.text.encoding import decode_text
 from backstay.text.file_references import reference_to, referenced_file
 
 
@@ -99,7 +98,7 @@ def replace_receivers(text: str, settings: Sequence[str]) -> str:
 def protect_receivers(file: Path, state: Path, reporter: Reporter) -> None:
     """Move the secret receivers of the configuration `file` into separate files. Raises the errors of writing."""
     with locked_directory(file.resolve().parent):
-        text = decode_text(file.read_bytes())
+        text = file.read_bytes().decode("utf-8-sig")
         settings = read(text.encode()).require(str(file)).receivers
         plan = plan_alert_files(settings, secret_directory(file, state))
         if plan.settings == settings:

@@ -21,7 +21,6 @@ from backstay.resolve import repositories
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime import machine
 from backstay.runtime.workers import ThreadedWorkers
-from backstay.text.encoding import decode_text
 lazy from backstay.repository.repository import open_repository
 
 _ANSWER_SECONDS = 20.0
@@ -32,7 +31,12 @@ def deployment_of(path: Path, cluster: str, *, state: str, metrics: str, default
     configuration = load(path)
     chosen = named_cluster(configuration, cluster, path)
     return deployment_from(
-        configuration, chosen, decode_text(path.read_bytes()), state=state, metrics=metrics, default_state=default_state
+        configuration,
+        chosen,
+        path.read_bytes().decode("utf-8-sig"),
+        state=state,
+        metrics=metrics,
+        default_state=default_state,
     )
 
 

@@ -24,7 +24,7 @@ from backstay.resolve.secret_directory import prepare_secret_directory
 from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_STATE
 from backstay.telemetry import Reporter
-from backstay.text.encoding import decode_text, marked_encoding
+from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
 _LOGINS = ("BACKSTAY_PASSWORD", "BACKSTAY_SMTP_USER", "BACKSTAY_SMTP_PASSWORD")
 _MODE = 0o600
@@ -142,14 +142,21 @@ def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, s
 
 def _check_variables(file: Path) -> None:
     """Refuse a file that systemd would not read completely, because it reports no error. Raises `Usage`."""
-    content = file.read_bytes()
-    if marked_encoding(content):
+    try:
+        text = file.read_bytes().decode()
+    except UnicodeDecodeError as problem:
+        raise errors.Usage(
+            "the file is not UTF-8, so systemd cannot read it",
+            where=f"{file}:{undecodable_line(problem)}",
+            next_step=f"{SAVE_AS_UTF_8} without a byte-order mark (BOM)",
+        ) from None
+    if text.startswith("\ufeff"):
         raise errors.Usage(
             "the file begins with a byte-order mark, so systemd cannot read its first line, and may ignore variables",
             where=str(file),
             next_step="save the file as UTF-8 without a byte-order mark (BOM)",
         )
-    for number, line in enumerate(decode_text(content).splitlines(), start=1):
+    for number, line in enumerate(text.splitlines(), start=1):
         if line.split()[:1] == ["export"]:
             raise errors.Usage(
                 "systemd ignores lines that begin with `export`, so the backups would lack this variable",

@@ -17,7 +17,6 @@ from backstay.repository.repository import open_repository
 from backstay.resolve.change_lock import locked_directory
 from backstay.resolve.repositories import Access, opened_store, state_of
 from backstay.resolve.repository_names import Named
-from backstay.text.encoding import decode_text
 
 _BY_HAND = "copy without --switch, and change the location in the file yourself"
 
@@ -58,7 +57,7 @@ def plan_move(named: Named | None, target: str) -> Move:
     where = parse_location(target)
     location = os.path.abspath(where.path) if where.scheme == "file" else target
     try:
-        text = with_location(decode_text(file.read_bytes()), named.entry.name, location)
+        text = with_location(file.read_bytes().decode("utf-8-sig"), named.entry.name, location)
     except ValueError as problem:
         raise errors.Usage(f"backstay cannot edit `{file}`", why=str(problem), next_step=_BY_HAND) from problem
     parsed = read(text.encode())

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, NoReturn
 import yaml
 
 from backstay.formats.yaml_limits import require_bounded
-from backstay.text.encoding import odd_line
+from backstay.text.odd_characters import odd_line
 
 _TAG = "tag:yaml.org,2002:"
 _LONGEST_PATH = 300

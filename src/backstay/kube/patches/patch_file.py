@@ -25,7 +25,7 @@ from backstay.kube.printers.label_selectors import LabelSelector, read_label_sel
 from backstay.kube.safe_access import group_of, mapping, text
 from backstay.kube.values import Identity, JsonObject
 from backstay.runtime.small_files import read_small
-from backstay.text.encoding import decode_text, line_at
+from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
 LARGEST_EXPANSION = 4 << 20
 """The size of all patches of one file, including the files that they refer to, with their aliases expanded."""
@@ -207,7 +207,7 @@ def _without(fields: JsonObject, names: Collection[str]) -> JsonObject:
 
 def _read(file: Path, budget: SizeBudget | None = None) -> Iterator[Document]:
     try:
-        content = decode_text(read_small(file))
+        content = read_small(file).decode("utf-8-sig")
         if budget is not None:
             budget.spend(content)
         yield from _parse(content)
@@ -222,8 +222,8 @@ def _read(file: Path, budget: SizeBudget | None = None) -> Iterator[Document]:
             "the patch file cannot be read", where=str(file), why=problem.strerror or "", next_step=step
         ) from problem
     except UnicodeDecodeError as problem:
-        place = f"{file}:{line_at(problem.object, problem.start)}"
-        raise _invalid(place, "it is not text in UTF-8", "save the file as UTF-8") from problem
+        place = f"{file}:{undecodable_line(problem)}"
+        raise _invalid(place, "it is not UTF-8", SAVE_AS_UTF_8) from problem
     except Mistake as mistake:
         raise _invalid(f"{file}:{mistake.line}", mistake.why, mistake.next_step) from mistake
 

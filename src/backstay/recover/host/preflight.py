@@ -230,7 +230,7 @@ def _api_server_certificates(files: HostFiles, components: tuple[Component, ...]
     for component in components:
         if component.name == API_SERVER and component.supervisor is Supervisor.STATIC_POD:
             with contextlib.suppress(OSError, ValueError):  # `facts` reports a manifest that cannot be read
-                container = read_pod(files.read(files.host_path(Path(component.place)))).container_of(API_SERVER)
+                container = read_pod(files.read_bytes(files.host_path(Path(component.place)))).container_of(API_SERVER)
                 flags = etcd_flags.of_words(container.arguments_of(API_SERVER) or ())
                 for flag, what in _OF_API_SERVER.items():
                     if flag in flags and (path := container.on_host(flags[flag])):

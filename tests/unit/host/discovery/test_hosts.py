@@ -353,7 +353,7 @@ def test_a_unit_in_utf16_is_a_finding_that_names_the_encoding(host: Host) -> Non
     (host.write({}, UNIT).root / UNIT).write_text("[Service]\nExecStart=/usr/bin/etcd\n", encoding="utf-16")
     [finding] = host.find().findings
     assert finding.code == "installation-unreadable"
-    assert "UTF-16" in finding.evidence
+    assert "save the file as UTF-8" in finding.evidence
 
 
 def test_an_agent_of_k3s_is_no_server(host: Host) -> None:

@@ -29,7 +29,6 @@ from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.secret_directory import save_secret, secret_directories, secret_directory
 from backstay.resolve.storage_credentials import SOURCE, access_to_side
 from backstay.runtime import file_status
-from backstay.text.encoding import decode_text
 from backstay.text.plural import enumerated
 
 _BY_HAND = "add the repository to the file yourself, and create it with `backstay init NAME --recovery-kit FILE`"
@@ -140,7 +139,7 @@ def _extended_text(file: Path, cluster: str, name: str, location: str, identity:
     if not os.access(file.parent, os.W_OK):
         raise errors.Usage(f"this user cannot change `{file}`", next_step="run the command with sudo")
     try:
-        text = with_repository(decode_text(file.read_bytes()), cluster, name, location, str(identity or ""))
+        text = with_repository(file.read_bytes().decode("utf-8-sig"), cluster, name, location, str(identity or ""))
     except ValueError as problem:
         raise errors.Usage(f"backstay cannot edit `{file}`", why=str(problem), next_step=advice(_BY_HAND)) from problem
     if mistakes := read(text.encode()).mistakes:

@@ -26,7 +26,6 @@ from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.saved_credentials import merge_variables, with_saved_variables
 from backstay.resolve.secret_directory import secret_directories
-from backstay.text.encoding import decode_text
 from backstay.text.file_references import referenced_file
 
 
@@ -51,7 +50,7 @@ def start_hosts(
     kits = [read_kit_file(kit).keys.root for kit in kit_files]
     kits += map(_read_kit, filter(os.path.exists, beside))
     setup = Setup(
-        configuration=decode_text(file.read_bytes()),
+        configuration=file.read_bytes().decode("utf-8-sig"),
         cluster=chosen.name,
         metrics_dir=metrics_dir,
         receivers=_referenced_receivers(configuration.receivers),
