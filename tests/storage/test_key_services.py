@@ -104,8 +104,11 @@ def test_a_key_wrapped_through_an_alias_opens_after_the_alias_has_changed() -> N
 
 
 @pytest.mark.parametrize("stand_in", [VaultStandIn, AwsKmsStandIn])
-def test_a_busy_service_is_asked_again_after_a_pause(stand_in: type[VaultStandIn | AwsKmsStandIn]) -> None:
+def test_a_busy_service_is_asked_again_after_a_pause(
+    stand_in: type[VaultStandIn | AwsKmsStandIn], monkeypatch: pytest.MonkeyPatch
+) -> None:
     clock = SteppingClock()
+    monkeypatch.setattr("botocore.endpoint.time", clock)
     with stand_in() as server:
         is_vault = isinstance(server, VaultStandIn)
         public = server.public if is_vault else AwsKmsStandIn.PUBLIC

@@ -27,7 +27,7 @@ def fill(cli: RepositoryCli, location: str, environment: dict[str, str]) -> Path
 def test_a_repository_comes_back_from_behind_delete_markers_and_newer_garbage(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(versions, "_KEYS_A_PAGE", 4)
+    monkeypatch.setattr(versions, "KEYS_A_PAGE", 4)
     cli = RepositoryCli(tmp_path, capsys)
     with LockingS3Server(peers.tool("versitygw"), tmp_path) as server:
         location, environment = server.location("etcd", server.LOCKED), dict(server.environment)

@@ -4,6 +4,8 @@ import re
 import select
 import socket
 import socketserver
+import subprocess
+import sys
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -17,6 +19,7 @@ from backstay.blobs import open_store
 from backstay.etcd import Client, ConnectionOptions
 from backstay.repository import object_names
 from tests.support.backups.timer_hosts import timer_hosts
+from tests.support.commands.subprocess_cli import environment
 from tests.support.etcd.etcd_process import EtcdProcess
 from tests.support.harness import peers
 from tests.support.services.blob_servers import AzureServer, S3Server, SftpServer
@@ -126,3 +129,33 @@ def test_the_requests_of_a_run_do_not_grow_with_the_week(
         hosts.must("backup")
         assert requests_of_a_run() == at_first
         assert 0 < at_first <= (11 if "sftp" not in storage.location else 110)
+
+
+def test_an_idle_run_on_s3_imports_neither_botocore_nor_urllib3(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("backstay.cluster.etcd_binary.USUAL_PLACES", ())
+    with (
+        S3Server(peers.tool("versitygw"), tmp_path) as server,
+        EtcdProcess(peers.newest(), tmp_path / "etcd") as etcd,
+        Client(ConnectionOptions.of([etcd.endpoint])) as client,
+        timer_hosts(tmp_path / "hosts") as hosts,
+    ):
+        client.kv.put(b"/key", b"value")
+        hosts.variables |= server.environment
+        hosts.set_up(["--endpoints", etcd.endpoint])
+        hosts.must("config", "add", "--to", server.location("far"))
+        hosts.must("run", "--now")
+        hosts.timer()
+        client.kv.put(b"/key", b"changed")
+        done = subprocess.run(
+            [sys.executable, "-X", "importtime", "-m", "backstay", *hosts.command_of_timer("cp1")],
+            env=environment() | hosts.environment(),
+            capture_output=True,
+            text=True,
+            timeout=60,
+            check=True,
+        )
+    assert "obstore" in done.stderr
+    assert "botocore" not in done.stderr
+    assert "urllib3" not in done.stderr

@@ -47,8 +47,8 @@ _UNWANTED = (
     "etc/motd", "etc/issue", "etc/issue.net", "usr/share/zoneinfo/right", "usr/share/zoneinfo/posix",
     "etc/ca-certificates", "etc/cron.d", "etc/default",
 )  # fmt: skip
-_CREDENTIAL_SERVICES = ("sts", "sso", "sso-oidc", "signin")
-"""botocore describes hundreds of services, and only these issue credentials."""
+_AWS_SERVICES = ("s3", "kms", "sts", "sso", "sso-oidc", "signin")
+"""botocore describes hundreds of services, but backstay uses only S3, KMS and those that issue credentials."""
 _SHELLS = ("sh", "dash", "bash", "ash", "busybox", "zsh")
 _START = f"""#!/usr/bin/{PYTHON} -I
 import sys
@@ -115,7 +115,7 @@ def make_backstay(root: Path, base: Path, wheel: Path, *, machine: str = OWN_MAC
     run([*pip, *wanted, "--upgrade", str(wheel)])
     _remove(site / "bin")
     for service in (site / "botocore/data").iterdir():
-        if service.is_dir() and service.name not in _CREDENTIAL_SERVICES:
+        if service.is_dir() and service.name not in _AWS_SERVICES:
             _remove(service)
     _remove(site / "share")  # man pages, and there is no man
     for path in site.glob("*.dist-info"):

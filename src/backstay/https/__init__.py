@@ -1,5 +1,4 @@
-"""HTTP without a client library: one bounded request, and the signature that AWS requires.
+"""HTTP requests with urllib3, AWS requests with botocore, and the rules for TLS and proxies that all connections share.
 
-backstay uses it only where it has no library for a service: for key services, the locks of S3, metrics and Kubernetes' API server.
 This package does not depend on the content of requests, and never raises a `BackstayError`.
 """

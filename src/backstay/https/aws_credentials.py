@@ -18,7 +18,6 @@ from urllib.parse import urlsplit
 
 from backstay.https.credential_variables import tidied
 from backstay.https.loopback import is_loopback
-from backstay.https.signature_v4 import Credentials
 from backstay.runtime.child_processes import python_command, python_environment
 from backstay.runtime.clock import Clock
 from backstay.telemetry.redaction import register_secret
@@ -35,12 +34,26 @@ _DOMAINS = {
     "us-iso-": "c2s.ic.gov",
     "eu-isoe-": "cloud.adc-e.uk",
 }
-"""The domains by the beginning of the region's name. All other regions use amazonaws.com."""
-_DUAL_STACK_DOMAINS = {"amazonaws.com": "api.aws", "amazonaws.com.cn": "api.amazonwebservices.com.cn"}
+"""The domains by the beginning of the region's name. All other regions use amazonaws.com.
+
+obstore needs S3's address in every run, and an idle run must not import botocore to look it up.
+"""
 
 
 class NoCredentials(Exception):
     """No credentials were found; the text gives the reason."""
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """An access key. Temporary keys also have a session `token`."""
+
+    key_id: str
+    secret: str = field(repr=False)
+    token: str = field(default="", repr=False)
+
+    def __post_init__(self) -> None:
+        register_secret(self.secret, self.token)
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,26 +91,24 @@ class AwsCredentials:
         names = (f"AWS_ENDPOINT_URL_{service.upper()}", "AWS_ENDPOINT_URL")
         if given := next(filter(None, map(self._environment.get, names)), ""):
             return given
-        if self._profile is None or self._is_on("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"):
+        if self._profile is None or self.is_on("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"):
             return ""
         return next(filter(None, map(self._profile.settings.get, names)), "")
 
-    def address_at_aws(self, service: str) -> str:
-        """AWS' own address of `service`, which is `s3` or `kms`."""
-        name = f"{service}-fips" if self._is_on("AWS_USE_FIPS_ENDPOINT") else service
+    def s3_address(self) -> str:
+        """Return the address of S3 at AWS."""
+        name = "s3-fips" if self.is_on("AWS_USE_FIPS_ENDPOINT") else "s3"
+        dual_stack = ".dualstack" if self.is_on("AWS_USE_DUALSTACK_ENDPOINT") else ""
         region = self.region()
         domain = next((domain for prefix, domain in _DOMAINS.items() if region.startswith(prefix)), "amazonaws.com")
-        if not self._is_on("AWS_USE_DUALSTACK_ENDPOINT"):
-            return f"https://{name}.{region}.{domain}"
-        if service == "s3":
-            return f"https://{name}.dualstack.{region}.{domain}"
-        return f"https://{name}.{region}.{_DUAL_STACK_DOMAINS.get(domain, domain)}"
+        return f"https://{name}{dual_stack}.{region}.{domain}"
 
     def ca_bundle(self) -> str:
         """The file with the CAs that a variable or the profile names; empty for those of the machine."""
         return os.path.expanduser(self._setting("AWS_CA_BUNDLE"))
 
-    def _is_on(self, name: str) -> bool:
+    def is_on(self, name: str) -> bool:
+        """Check whether the variable `name`, or the same setting in the profile, is true."""
         return self._setting(name).lower() == "true"
 
     def _setting(self, name: str) -> str:
@@ -164,8 +175,6 @@ def _ask_botocore(variables: Mapping[str, str]) -> ExpiringCredentials:
         raise NoCredentials("botocore, which finds AWS credentials, cannot be started") from None
     if "error" in answer:
         raise NoCredentials(answer["error"])
-    for secret in filter(None, (answer["secret"], answer["token"])):
-        register_secret(secret)
     _log.info("AWS credentials come from %s, and expire at %s", answer["method"], answer["until"] or "no time")
     return ExpiringCredentials(
         credentials=Credentials(answer["key"], answer["secret"], answer["token"]),

@@ -15,7 +15,6 @@ import tempfile
 import time
 from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
 from email.utils import formatdate
 from pathlib import Path
 from types import TracebackType
@@ -23,8 +22,9 @@ from typing import Self
 
 import asyncssh
 
-from backstay.https.request import exchange
-from backstay.https.signature_v4 import Credentials, Scope, signed_headers
+from backstay.blobs.s3.bucket_requests import BucketRequests
+from backstay.https.aws_credentials import AwsCredentials
+from backstay.runtime.clock import SystemClock
 from tests.support.etcd.etcd_process import free_ports
 from tests.support.harness.peers import Tool
 
@@ -175,13 +175,9 @@ class LockingS3Server(S3Server):
 
     def __enter__(self) -> Self:
         super().__enter__()
-        headers = {"Host": f"127.0.0.1:{self.port}", "X-Amz-Content-Sha256": hashlib.sha256(b"").hexdigest()}
-        path = f"/{self.LOCKED}"
-        signed = signed_headers(
-            Credentials(self.ACCESS_KEY, self.SECRET_KEY), Scope("us-east-1", "s3"),
-            {**headers, "X-Amz-Bucket-Object-Lock-Enabled": "true"}, b"", datetime.now(UTC), method="PUT", path=path,
-        )  # fmt: skip
-        answer = exchange("PUT", f"http://127.0.0.1:{self.port}{path}", b"", signed)
+        keys = {"AWS_ACCESS_KEY_ID": self.ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": self.SECRET_KEY}
+        requests = BucketRequests(self.LOCKED, f"http://127.0.0.1:{self.port}", AwsCredentials(keys, SystemClock()), "")
+        answer = requests.call("create_bucket", ObjectLockEnabledForBucket=True)
         assert answer.status == 200, answer
         return self
 

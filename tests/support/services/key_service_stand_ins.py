@@ -2,7 +2,7 @@
 
 Both keep AES-256-GCM keys in memory and bind a ciphertext to its context as the real ones document it. `AwsKmsStandIn` checks
 that a request is signed, in the region and for the service it is sent to, by computing the signature anew from what arrived; the
-signature itself is held to AWS's published examples in tests/unit/crypto/test_signature_v4.py. `requests` is what was asked.
+signature is computed by botocore. `requests` is what was asked.
 """
 
 import base64

@@ -9,8 +9,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from backstay import errors
+from backstay.blobs.s3.bucket_requests import BucketRequests
 from backstay.blobs.s3.object_lock import ObjectLocks
-from backstay.blobs.s3.signed_requests import BucketRequests
 from backstay.errors import BackstayError
 from backstay.https.aws_credentials import AwsCredentials
 from backstay.runtime.clock import SystemClock
@@ -25,7 +25,7 @@ class Server:
 
     def __init__(self, bucket: tuple[int, bytes], retention: tuple[int, bytes]) -> None:
         self.asked: list[str] = []
-        self._answers = {"object-lock=": bucket, "retention=": retention}
+        self._answers = {"object-lock": bucket, "retention": retention}
 
     @contextmanager
     def locks(self) -> Iterator[ObjectLocks]:
@@ -58,9 +58,7 @@ class Server:
 def locks_at(endpoint: str) -> ObjectLocks:
     clock = SystemClock()
     credentials = AwsCredentials({"AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"}, clock)
-    return ObjectLocks(
-        BucketRequests(f"{endpoint}/bucket", "us-east-1", credentials, clock, "", "s3://bucket/"), "governance"
-    )
+    return ObjectLocks(BucketRequests("bucket", endpoint, credentials, "s3://bucket/"), "governance")
 
 
 def code(name: str) -> bytes:
@@ -82,7 +80,7 @@ def test_a_server_without_object_lock_is_detected_with_one_request(bucket: tuple
                 locks.lock("name", TOMORROW)
             assert isinstance(raised.value, errors.LockUnsupported)
         assert locks.refusal() is not None
-    assert server.asked == ["GET object-lock="]
+    assert server.asked == ["GET object-lock"]
 
 
 def test_missing_permission_to_query_locks_is_reported() -> None:

@@ -20,11 +20,13 @@ from cryptography.x509.oid import NameOID
 from backstay import errors
 from backstay.blobs import open_store
 from backstay.blobs.capability_probe import STORE_OVERWRITES, probe
-from backstay.blobs.interface import Answer, read_all
-from backstay.blobs.s3.signed_requests import bucket_address
-from backstay.blobs.s3.store import S3Options
+from backstay.blobs.interface import Answer, lifecycle_of, read_all
+from backstay.crypto.key_services.aws_kms import AwsKms
+from backstay.crypto.key_slots import SlotContext
+from backstay.crypto.object_encryption import EpochId
 from backstay.errors import BackstayError, ErrorKind
 from backstay.https.aws_credentials import AwsCredentials, NoCredentials
+from backstay.https.connection import HttpResponse
 from backstay.runtime.clock import SystemClock
 from backstay.testing import SteppingClock
 from tests.support.etcd.etcd_process import free_ports
@@ -49,6 +51,20 @@ def always(status: int, code: str = "") -> Callable[[str, str, Mapping[str, str]
     return lambda method, path, headers: (status, code)
 
 
+@pytest.fixture
+def urls(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The URLs of botocore's requests, which are refused without being sent."""
+    recorded: list[str] = []
+
+    def record(method: str, url: str, *_: object, **__: object) -> HttpResponse:
+        recorded.append(url)
+        return HttpResponse(403, b"", {})
+
+    monkeypatch.setattr("backstay.blobs.s3.bucket_requests.exchange", record)
+    monkeypatch.setattr("backstay.crypto.key_services.aws_kms.exchange", record)
+    return recorded
+
+
 @pytest.mark.parametrize(
     ("endpoint", "region", "path_style", "address"),
     [
@@ -61,10 +77,11 @@ def always(status: int, code: str = "") -> Callable[[str, str, Mapping[str, str]
     ],
 )
 def test_every_request_uses_the_same_address_for_a_bucket(
-    endpoint: str, region: str, path_style: bool, address: str
+    endpoint: str, region: str, path_style: bool, address: str, urls: list[str]
 ) -> None:
-    options = S3Options("bkt", AwsCredentials(KEYS, SteppingClock(), region=region), endpoint=endpoint)
-    assert bucket_address("bkt", options.service, path_style=path_style) == address
+    location = f"s3://bkt?region={region}&path-style={'yes' if path_style else 'no'}"
+    lifecycle_of(open_store(location, KEYS | {"AWS_ENDPOINT_URL": endpoint}))
+    assert urls[0].replace("/?", "?") == f"{address}?versioning"
 
 
 @pytest.mark.parametrize("service", ["s3", "kms"])
@@ -73,12 +90,17 @@ def test_every_request_uses_the_same_address_for_a_bucket(
     [*product(("us-east-2", "us-gov-west-1"), (False, True), (False, True)), ("cn-north-1", False, True)],
 )
 def test_fips_and_dual_stack_give_the_addresses_that_botocore_has(
-    service: str, region: str, fips: bool, dual_stack: bool
+    service: str, region: str, fips: bool, dual_stack: bool, urls: list[str]
 ) -> None:
     variables = {"AWS_USE_FIPS_ENDPOINT": str(fips), "AWS_USE_DUALSTACK_ENDPOINT": str(dual_stack)}
     known = EndpointProvider(LOADER.load_service_model(service, "endpoint-rule-set-1"), LOADER.load_data("partitions"))
     expected = known.resolve_endpoint(Region=region, UseFIPS=fips, UseDualStack=dual_stack).url
-    assert AwsCredentials(KEYS | variables, SteppingClock(), region=region).address_at_aws(service) == expected
+    if service == "s3":
+        assert AwsCredentials(KEYS | variables, SteppingClock(), region=region).s3_address() == expected
+    else:
+        kms = AwsKms(f"aws-kms:arn:aws:kms:{region}:111122223333:key/k", KEYS | variables, SteppingClock())
+        refused(lambda: kms.wrap(b"key", SlotContext("0" * 32, EpochId(0, bytes(8)))))
+        assert urls == [f"{expected}/"]
 
 
 @pytest.mark.extended
@@ -107,7 +129,7 @@ def test_a_profile_names_its_server_unless_another_key_or_address_is_given(
     assert "Credential=OWN/" in server.asked[0][2]["authorization"]
     assert endpoint(AWS_ENDPOINT_URL="https://other.example") == "https://other.example"
     assert endpoint(**KEYS) == endpoint(AWS_IGNORE_CONFIGURED_ENDPOINT_URLS="true") == ""
-    assert AwsCredentials(environment, SteppingClock()).address_at_aws("s3").startswith("https://s3-fips.")
+    assert AwsCredentials(environment, SteppingClock()).s3_address().startswith("https://s3-fips.")
 
 
 def test_virtual_hosts_put_the_bucket_into_the_host_and_never_the_prefix_into_its_place(

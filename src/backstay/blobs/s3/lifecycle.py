@@ -3,25 +3,27 @@
 Many credentials may not read them, and many servers do not have them. So a failure means "unknown", and is no error.
 """
 
-from collections.abc import Iterator
-from xml.etree.ElementTree import Element, ParseError, fromstring
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from backstay import errors
 from backstay.blobs.interface import Answer, Lifecycle
-from backstay.blobs.s3.signed_requests import BucketRequests, code_of
+from backstay.blobs.s3.bucket_requests import BucketRequests
+
+type _Fields = Mapping[str, Any]
 
 _OFFLINE_CLASSES = ("GLACIER", "DEEP_ARCHIVE")
 
 
 def read_lifecycle(requests: BucketRequests, prefix: str) -> Lifecycle:
     """The rules for the objects whose keys begin with `prefix`."""
-    versioning = _read_setting(requests, "versioning=", "VersioningConfiguration")
-    is_versioned = versioning is not None and versioning.findtext("{*}Status") == "Enabled"
-    configuration = _read_setting(requests, "lifecycle=", "LifecycleConfiguration")
+    versioning = _read_setting(requests, "get_bucket_versioning", "VersioningConfiguration")
+    is_versioned = versioning is not None and versioning.get("Status") == "Enabled"
+    configuration = _read_setting(requests, "get_bucket_lifecycle_configuration", "LifecycleConfiguration")
     if configuration is None:
         return Lifecycle(is_versioned=is_versioned)
-    rules = [rule for rule in configuration.findall("{*}Rule") if _applies(rule, prefix)]
-    expires = any(rule.find("{*}NoncurrentVersionExpiration") is not None for rule in rules)
+    rules = [rule for rule in configuration.get("Rules", ()) if _applies(rule, prefix)]
+    expires = any("NoncurrentVersionExpiration" in rule for rule in rules)
     return Lifecycle(
         harmful_rules=tuple(harm for rule in rules for harm in _harms(rule)),
         is_versioned=is_versioned,
@@ -31,34 +33,38 @@ def read_lifecycle(requests: BucketRequests, prefix: str) -> Lifecycle:
 
 def has_never_had_versions(requests: BucketRequests) -> bool:
     """Whether the bucket says that versioning was never enabled. A suspended one still has its versions."""
-    versioning = _read_setting(requests, "versioning=", "VersioningConfiguration")
-    return versioning is not None and not versioning.findtext("{*}Status")
+    versioning = _read_setting(requests, "get_bucket_versioning", "VersioningConfiguration")
+    return versioning is not None and not versioning.get("Status")
 
 
-def _read_setting(requests: BucketRequests, query: str, tag: str) -> Element | None:
+def _read_setting(requests: BucketRequests, operation: str, tag: str) -> _Fields | None:
     try:
-        answer = requests.ask("GET", "", query)
-        if code_of(answer) == f"NoSuch{tag}":
-            return Element(tag)
-        root = fromstring(answer.body)
-    except errors.BackstayError, ParseError:
+        answer = requests.call(operation)
+    except errors.BackstayError:
         return None
-    return root if answer.status == 200 and root.tag.endswith(tag) else None
+    if answer.code == f"NoSuch{tag}":
+        return {}
+    # A server that ignores the query returns a listing, which botocore parses as an empty configuration.
+    return answer.fields if answer.fields and tag.encode() in answer.body else None
 
 
-def _applies(rule: Element, prefix: str) -> bool:
-    """backstay sets no tags, so a rule for tagged objects does not apply."""
-    own = rule.findtext(".//{*}Prefix") or ""
+def _applies(rule: _Fields, prefix: str) -> bool:
+    """Check whether a rule covers objects below `prefix`. backstay does not set tags, so a rule for tagged objects does not."""
+    condition = rule.get("Filter", {})
+    condition = condition.get("And") or condition
+    own = rule.get("Prefix") or condition.get("Prefix", "")
     overlaps = prefix.startswith(own) or own.startswith(prefix)
-    return overlaps and rule.findtext("{*}Status") == "Enabled" and not rule.findtext(".//{*}Tag/{*}Key")
+    needs_tag = any(tag.get("Key") for tag in (condition.get("Tag", {}), *condition.get("Tags", ())))
+    return overlaps and rule.get("Status") == "Enabled" and not needs_tag
 
 
-def _harms(rule: Element) -> Iterator[str]:
-    name = f"the lifecycle rule {rule.findtext('{*}ID') or ''!r}"
-    if (days := rule.findtext("{*}Expiration/{*}Days")) and days != "0":
+def _harms(rule: _Fields) -> Iterator[str]:
+    name = f"the lifecycle rule {rule.get('ID', '')!r}"
+    expiration = rule.get("Expiration", {})
+    if days := expiration.get("Days"):
         yield f"{name} deletes objects after {days} days"
-    if date := rule.findtext("{*}Expiration/{*}Date"):
-        yield f"{name} deletes objects from {date[:10]} on"
-    for target in rule.findall("{*}Transition/{*}StorageClass"):
-        if target.text in _OFFLINE_CLASSES:
-            yield f"{name} moves objects to {target.text}, where they cannot be read"
+    if date := expiration.get("Date"):
+        yield f"{name} deletes objects from {date:%Y-%m-%d} on"
+    for transition in rule.get("Transitions", ()):
+        if (target := transition.get("StorageClass")) in _OFFLINE_CLASSES:
+            yield f"{name} moves objects to {target}, where they cannot be read"

@@ -1,28 +1,20 @@
-"""Locks of objects in S3, with our own requests, because obstore does not support locks.
+"""S3 Object Lock, through botocore because obstore does not support it.
 
-    PUT /KEY?retention        <Retention><Mode>GOVERNANCE</Mode><RetainUntilDate>2026-11-25T18:30:00Z</RetainUntilDate></Retention>
-    GET /KEY?retention        returns the same XML; 404 if the object has no lock, with an error code that depends on the server
-    GET /?object-lock         whether the bucket can lock at all
-
-(Amazon S3 API reference: PutObjectRetention, GetObjectRetention, GetObjectLockConfiguration.) A bucket with locks keeps
-versions, and a DELETE without a version deletes nothing: it only hides the object behind a marker. So
+A bucket with locks keeps versions, and a DELETE without a version only hides the object behind a marker, so
 `S3BlobStore.delete` first reads the date of the lock.
 
 A user with `s3:BypassGovernanceRetention` can remove a `GOVERNANCE` lock. Nobody can remove a `COMPLIANCE`
 lock before its date.
 """
 
-import re
 from datetime import UTC, datetime
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.blobs.s3.signed_requests import BUSY, BucketRequests, code_of, reason_of
-from backstay.https.connection import HttpResponse
+from backstay.blobs.s3.bucket_requests import BUSY, BucketRequests, with_zone
+from backstay.https.aws_client import AwsResponse
 
 MODES = ("governance", "compliance")
-_NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
-_DATE = re.compile(rb"<RetainUntilDate>\s*([0-9T:.Z+-]{10,40})\s*</RetainUntilDate>")
 _NONE = frozenset({"NoSuchObjectLockConfiguration"})
 """AWS' error code for an object without a lock. Other servers send the code for a bucket that does not support locks."""
 _CANNOT = frozenset(
@@ -36,11 +28,6 @@ _CANNOT = frozenset(
 class _Retention(NamedTuple):
     mode: str
     until: datetime
-
-
-def _mode_in(answer: HttpResponse) -> str:
-    found = re.search(rb"<Mode>\s*(GOVERNANCE|COMPLIANCE)\s*</Mode>", answer.body)
-    return found[1].decode().lower() if found else ""
 
 
 class ObjectLocks:
@@ -66,19 +53,18 @@ class ObjectLocks:
 
     def _find_refusal(self) -> errors.BackstayError | None:
         try:
-            answer = self._requests.ask("GET", "", "object-lock=")
+            answer = self._requests.call("get_object_lock_configuration")
         except errors.BackstayError as problem:
             return self._unsupported(f"it does not answer: {problem.why}")
-        if answer.status in BUSY or code_of(answer) == "InternalError":
+        if answer.status in BUSY or answer.code == "InternalError":
             raise self._error(answer, "")
-        if answer.status == 200 and b"<ObjectLockEnabled>Enabled<" in answer.body:
-            self._default_mode = _mode_in(answer)
+        configuration = answer.fields.get("ObjectLockConfiguration", {})
+        if configuration.get("ObjectLockEnabled") == "Enabled":
+            self._default_mode = configuration.get("Rule", {}).get("DefaultRetention", {}).get("Mode", "").lower()
             return None
         if answer.status in (401, 403):
             return self._error(answer, "")
-        return self._unsupported(
-            reason_of(answer) if answer.status != 200 else "the bucket was made without Object Lock"
-        )
+        return self._unsupported(answer.reason if answer.status != 200 else "the bucket was made without Object Lock")
 
     def until(self, path: str) -> datetime | None:
         """The date of the lock of the object at `path`."""
@@ -86,10 +72,13 @@ class ObjectLocks:
         return None if retention is None else retention.until
 
     def _retention(self, path: str) -> _Retention | None:
-        answer = self._requests.ask("GET", path, "retention=")
+        answer = self._requests.call("get_object_retention", Key=path)
         if answer.status == 200:
-            return _Retention(_mode_in(answer) or self._mode, self._date(answer))
-        code = code_of(answer)
+            retention = answer.fields.get("Retention", {})
+            if "RetainUntilDate" not in retention:
+                raise self._unsupported("the server ignores requests about locks")
+            return _Retention(retention.get("Mode", "").lower() or self._mode, with_zone(retention["RetainUntilDate"]))
+        code = answer.code
         if code in _NONE or (code in _CANNOT and self.refusal() is None):
             return None
         if answer.status == 405 and self.refusal() is None:  # the object was deleted, and only a delete marker is left
@@ -131,34 +120,21 @@ class ObjectLocks:
                 ) from problem
 
     def _put_retention(self, path: str, mode: str, until: datetime) -> None:
-        body = (
-            f'<Retention xmlns="{_NAMESPACE}"><Mode>{mode.upper()}</Mode>'
-            f"<RetainUntilDate>{until.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}</RetainUntilDate></Retention>"
-        ).encode()
-        answer = self._requests.ask("PUT", path, "retention=", body)
+        retention = {"Mode": mode.upper(), "RetainUntilDate": until.astimezone(UTC).replace(microsecond=0)}
+        answer = self._requests.call("put_object_retention", Key=path, Retention=retention)
         if answer.status not in (200, 204):
             raise self._error(answer, path)
-
-    def _date(self, answer: HttpResponse) -> datetime:
-        found = _DATE.search(answer.body)
-        try:
-            if found is not None:
-                date = datetime.fromisoformat(found[1].decode())
-                return date if date.tzinfo is not None else date.replace(tzinfo=UTC)
-        except ValueError:
-            pass
-        raise self._unsupported("the server ignores requests about locks")
 
     def _unsupported(self, why: str) -> errors.BackstayError:
         return errors.LockUnsupported(
             "this bucket does not support object lock", where=self._requests.location, why=why
         )
 
-    def _error(self, answer: HttpResponse, path: str) -> errors.BackstayError:
+    def _error(self, answer: AwsResponse, path: str) -> errors.BackstayError:
         """The declared error for an unexpected answer."""
-        code = code_of(answer)
+        code = answer.code
         if code in _CANNOT or answer.status in (405, 501):
-            return self._unsupported(reason_of(answer))
+            return self._unsupported(answer.reason)
         if code == "NoSuchKey" or (answer.status == 404 and not code):
             return errors.BlobNotFound(f"the object `{path}` does not exist", where=self._requests.location)
         what = f"cannot lock `{path}`" if path else "cannot find out whether the bucket supports locks"

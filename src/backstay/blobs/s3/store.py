@@ -17,9 +17,9 @@ from backstay import errors
 from backstay.blobs.error_responses import ServiceCodes
 from backstay.blobs.interface import Answer, BlobStore, Bytes, Content, Features, Lifecycle, can_repeat, locked, pieces
 from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
+from backstay.blobs.s3.bucket_requests import BucketRequests, listed, virtual_host
 from backstay.blobs.s3.lifecycle import read_lifecycle
 from backstay.blobs.s3.object_lock import ObjectLocks
-from backstay.blobs.s3.signed_requests import BucketRequests, bucket_address, listed, virtual_host
 from backstay.blobs.s3.versions import read_versions
 from backstay.https.aws_credentials import AwsCredentials
 from backstay.https.proxies import UnsupportedProxy, proxy_for
@@ -113,7 +113,7 @@ class S3Options:
     @property
     def service(self) -> str:
         """The address of the service, without a bucket and without a slash at its end."""
-        return self.endpoint.rstrip("/") or self.credentials.address_at_aws("s3")
+        return self.endpoint.rstrip("/") or self.credentials.s3_address()
 
 
 class S3BlobStore(ObjectBlobStore):
@@ -142,10 +142,14 @@ class S3BlobStore(ObjectBlobStore):
         )
         self._clock = SystemClock()
         self._requests = BucketRequests(
-            bucket_address(options.bucket, options.service, path_style=options.path_style),
-            options.region, options.credentials, self._clock, options.authority.decode("ascii", "replace"), self.location,
-            options.proxies,
-        )  # fmt: skip
+            options.bucket,
+            options.service,
+            options.credentials,
+            self.location,
+            path_style=options.path_style,
+            authority=options.authority.decode("ascii", "ignore"),
+            proxies=options.proxies,
+        )
         self._locks = ObjectLocks(self._requests, options.lock_mode)
 
     def features(self) -> Features:

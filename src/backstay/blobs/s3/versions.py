@@ -1,19 +1,14 @@
 """Reads the older versions in a bucket (ListObjectVersions). In a bucket with versions, a DELETE only hides an object."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from datetime import datetime
 from typing import NamedTuple
-from urllib.parse import quote, unquote_plus
-from xml.etree.ElementTree import Element, ParseError, fromstring
 
 from backstay import errors
 from backstay.blobs.interface import Blob, BlobStore, Chunks, is_name, not_found, sorted_by_name
 from backstay.blobs.object_store import ObjectBlobStore
+from backstay.blobs.s3.bucket_requests import KEYS_A_PAGE, BucketRequests, with_zone
 from backstay.blobs.s3.lifecycle import has_never_had_versions
-from backstay.blobs.s3.signed_requests import BucketRequests, code_of
 from backstay.blobs.wrappers.read_only import ReadOnlyStore
-
-_KEYS_A_PAGE = 500
 
 
 class _Version(NamedTuple):
@@ -66,35 +61,17 @@ def read_versions(bucket: ObjectBlobStore, requests: BucketRequests, prefix: str
 
 
 def _older_versions(requests: BucketRequests, prefix: str) -> Iterator[_Version]:
-    asked = {"encoding-type": "url", "max-keys": str(_KEYS_A_PAGE), "prefix": prefix, "versions": ""}
+    start: dict[str, str] = {}
     while True:
-        answer = requests.ask(
-            "GET", "", "&".join(f"{name}={quote(asked[name], safe='-_.~')}" for name in sorted(asked))
-        )
-        if answer.status in (405, 501) or code_of(answer) == "NotImplemented":
-            return  # the server has no versions
-        if answer.status != 200:
-            raise requests.refused(answer, "cannot list the versions in the bucket")
-        try:
-            page = fromstring(answer.body)
-            for found in page.findall("{*}Version"):
-                name = unquote_plus(_text(found, "Key")).removeprefix(prefix)
-                if _text(found, "IsLatest") != "true" and is_name(name):
-                    modified = datetime.fromisoformat(_text(found, "LastModified"))
-                    yield _Version(Blob(name, int(_text(found, "Size")), modified), _text(found, "VersionId"))
-        except (ParseError, ValueError) as problem:
-            raise errors.StorageFailed(
-                "cannot list the versions in the bucket",
-                where=requests.location,
-                why="the server's answer is not a list of versions in S3's format",
-            ) from problem
-        if _text(page, "IsTruncated") != "true" or not (key := unquote_plus(_text(page, "NextKeyMarker"))):
+        page = requests.call("list_object_versions", Prefix=prefix, MaxKeys=KEYS_A_PAGE, **start)
+        if page.status in (405, 501) or page.code == "NotImplemented":
+            return  # the server does not support versions
+        for found in requests.entries(page, "Versions", "cannot list the versions in the bucket"):
+            name = found["Key"].removeprefix(prefix)
+            if not found.get("IsLatest") and is_name(name):
+                yield _Version(Blob(name, found["Size"], with_zone(found["LastModified"])), found.get("VersionId", ""))
+        start = {
+            name: marker for name in ("KeyMarker", "VersionIdMarker") if (marker := page.fields.get(f"Next{name}"))
+        }
+        if not page.fields.get("IsTruncated") or "KeyMarker" not in start:
             return
-        asked["key-marker"] = key
-        asked.pop("version-id-marker", None)
-        if marker := _text(page, "NextVersionIdMarker"):
-            asked["version-id-marker"] = marker
-
-
-def _text(element: Element, name: str) -> str:
-    return element.findtext(f"{{*}}{name}") or ""

@@ -1,17 +1,20 @@
 """Sends a POST to a key service. Plain http is allowed only to this host."""
 
 import json
+import random
 from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urljoin, urlsplit
 
 from backstay import errors
-from backstay.https.backoff import with_retries
 from backstay.https.connection import HttpResponse
 from backstay.https.loopback import is_loopback
 from backstay.https.request import NoAnswer, exchange
 from backstay.runtime.clock import Clock
 
+_PAUSES_SECONDS = (0.5, 1.0, 2.0, 4.0)
+_BUSY = (412, 429, 500, 502, 503, 504)
+"""Vault responds with 412 if a server does not have the newest data yet."""
 _ELSEWHERE = (307, 308)
 _NEXT_STEP = "write the address of the key service as https://HOST:PORT"
 
@@ -54,9 +57,12 @@ def post(
     parts = urlsplit(address)
 
     def ask(url: str) -> HttpResponse:
-        return with_retries(
-            lambda: exchange("POST", url, body, headers, authority=authority, environment=environment), clock
-        )
+        for pause in (*_PAUSES_SECONDS, 0):
+            response = exchange("POST", url, body, headers, authority=authority, environment=environment)
+            if response.status not in _BUSY or not pause:
+                break
+            clock.sleep(pause * random.uniform(0.5, 1))  # so that hosts do not all retry at the same moment
+        return response
 
     try:
         answer = ask(address)
@@ -65,9 +71,12 @@ def post(
         active = urlsplit(require_address(urljoin(address, answer.headers["Location"]), address))
         return ask(active.geturl())
     except NoAnswer as problem:
-        raise errors.KeyServiceFailed(
-            "the key service does not answer", where=f"{parts.scheme}://{parts.netloc}", why=str(problem)
-        ) from problem
+        raise unreachable(f"{parts.scheme}://{parts.netloc}", problem) from problem
+
+
+def unreachable(where: str, problem: NoAnswer) -> errors.BackstayError:
+    """Return the error for a key service that has not responded."""
+    return errors.KeyServiceFailed("the key service does not answer", where=where, why=str(problem))
 
 
 def object_of(answer: HttpResponse) -> dict[str, Any] | None:
