@@ -16,6 +16,8 @@ _OWN_NUMBERS = re.compile(
 _HASH = re.compile(r'"hash":\d+(?=}$)')
 _MEMBER = re.compile(r'"ID":"(\d{10,})"')
 _LEASE_KEY = re.compile(r'"(peerURLs|clientURLs)":\["[^"]*"\]')
+_PARSER_MESSAGE = re.compile(r'"message":"(invalid request: |invalid character |unexpected EOF|proto: ).*"')
+"""The wording about invalid JSON is that of each side's parser. The status and the gRPC code must be equal."""
 HEADERS = (
     "access-control-allow-headers",
     "access-control-allow-methods",
@@ -83,6 +85,7 @@ def _without_own(request: GatewayRequest, body: str) -> str:
         return ""
     body = with_stable_spaces(body)
     body = _OWN_NUMBERS.sub(r'"\1":#', body)
+    body = _PARSER_MESSAGE.sub('"message":#', body)
     body = _MEMBER.sub('"ID":#', body)
     body = _LEASE_KEY.sub(r'"\1":#', body)
     if request.path.endswith("/hash"):
@@ -227,6 +230,20 @@ MALFORMED = (
     post("kv/range", '{"key":"YQ==","sort_order":true}'),
     post("kv/range", '{"key":"YQ==","sort_order":1.5}'),
     post("kv/range", '{"key":"YQ==","sort_order":"1"}'),
+    post("kv/range", '{"key":"YQ==","sort_order":4294967296}'),
+    post("kv/range", '{"key":"YQ==","limit":"1_0"}'),
+    post("kv/range", '{"key":"YQ==","limit":"+1"}'),
+    post("kv/range", '{"key":"YQ==","nope":NaN}'),
+    post("kv/range", '{"key":"YQ==","nope":1,"nope":2}'),
+    post("kv/range", '{"key":"YQ==","\\ud800":1}'),
+    post("kv/range", '{"key":"YQ="}'),
+    post("kv/range", '{"key":"YWJj\\r\\n"}'),
+    post("kv/deleterange", '{"key":"YQ==","range_end":"/registry/a.b"}'),
+    post("auth/user/get", '{"name":"\\ud800"}'),
+    post("cluster/member/remove", '{"ID":-0}'),
+    post("cluster/member/remove", '{"ID":-1}'),
+    post("cluster/member/add", '{"peerURLs":{}}'),
+    post("kv/txn", '{"success":[[]]}'),
     post("kv/txn", '{"compare":{}}'),
     post("kv/txn", '{"compare":[null]}'),
     post("kv/txn", '{"compare":[1]}'),
@@ -290,6 +307,10 @@ SERVER = (
     post("election/leader", f'{{"name":"{A}"}}'),
     post("election/proclaim", "{}"),
     post("election/resign", "{}"),
+    post("lease/grant", '{"TTL":"1000","ID":"80"}'),
+    post("election/campaign", f'{{"name":"{B}","lease":"80","value":"+/8="}}'),
+    post("election/observe", f'{{"name":"{B}"}}', lines=1),
+    post("lease/revoke", '{"ID":80}'),
 )
 
 ALARMS = (
@@ -324,6 +345,15 @@ AUTH = (
     post("auth/role/grant", f'{{"name":"r","perm":{{"permType":"READWRITE","key":"{A}"}}}}'),
     post("auth/role/get", '{"role":"r"}'),
     post("auth/role/list", "{}"),
+    post("auth/user/add", '{"name":"u","password":"1"}'),
+    post("auth/user/changepw", '{"name":"u","password":"2"}'),
+    post("auth/user/grant", '{"user":"u","role":"r"}'),
+    post("auth/user/get", '{"name":"u"}'),
+    post("auth/user/revoke", '{"name":"u","role":"r"}'),
+    post("auth/user/delete", '{"name":"u"}'),
+    post("auth/role/revoke", f'{{"role":"r","key":"{A}"}}'),
+    post("auth/role/delete", '{"role":"r"}'),
+    post("auth/disable", "{}"),
     post("auth/user/grant", '{"user":"root","role":"root"}'),
     post("auth/enable", "{}"),
     post("auth/status", "{}"),

@@ -1,4 +1,4 @@
-"""HTTP: the same requests to a real etcd and to backstay. The answers are equal, but for ids, sizes, times and two spaces."""
+"""HTTP: the same requests to a real etcd and to backstay. The answers differ only in IDs, sizes, times and parser messages."""
 
 import json
 from http.client import HTTPConnection

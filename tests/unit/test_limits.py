@@ -178,10 +178,9 @@ def test_a_record_of_helm_unpacks_only_so_far(monkeypatch: pytest.MonkeyPatch) -
     assert helm.manifests_of(record) is None
 
 
-def test_commas_in_strings_do_not_count_as_json_values(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(size_limits, "MOST_VALUES", 10)
-    assert not size_limits.has_too_many_values(json.dumps(['\\",[{' * 20, "\\", "," * 20]).encode())
-    assert size_limits.has_too_many_values(json.dumps(["\\", *[0] * 11]).encode())
+def test_commas_in_strings_do_not_count_as_json_values() -> None:
+    assert not size_limits.has_too_many_values(json.dumps(['\\",[{' * 20, "\\", "," * 20]).encode(), 10)
+    assert size_limits.has_too_many_values(json.dumps(["\\", *[0] * 11]).encode(), 10)
 
 
 def test_yaml_aliases_count_with_the_bytes_that_they_repeat() -> None:

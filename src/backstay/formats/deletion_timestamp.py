@@ -15,7 +15,7 @@ from backstay.formats import cbor, protowire
 from backstay.formats.encryption_metadata import KEY_PREFIX, MARK, name_of
 from backstay.formats.kubernetes_storage import CBOR_MAGIC, KUBERNETES_PREFIXES, PROTOBUF_MAGIC
 from backstay.formats.mvcc import KeyValue
-from backstay.formats.size_limits import has_too_many_values
+from backstay.formats.size_limits import MOST_VALUES, has_too_many_values
 
 _FIELD = "deletionTimestamp"
 _PROTOBUF_PATH = (2, 1, 9)
@@ -82,7 +82,7 @@ def _timestamp(value: bytes, field: str, path: tuple[int, ...]) -> float | None:
 def _document(value: bytes) -> Any:
     if value.startswith(CBOR_MAGIC):
         return cbor.decode(value)
-    if has_too_many_values(value):
+    if has_too_many_values(value, MOST_VALUES):
         raise ValueError("the JSON has too many values")
     return json.loads(value)
 

@@ -12,11 +12,11 @@ _NEXT_VALUE = re.compile(rb'(?:[^",\[{]++|"(?:[^"\\]++|\\.?)*+"?)*+(?:[,\[{]|\Z)
 """Matches up to the next comma or opening bracket outside a string."""
 
 
-def has_too_many_values(json_text: bytes) -> bool:
-    """Check whether a JSON text has more than `MOST_VALUES` values, without decoding it."""
-    if len(json_text) <= MOST_VALUES or sum(map(json_text.count, (b",", b"[", b"{"))) <= MOST_VALUES:
+def has_too_many_values(json_text: bytes, limit: int) -> bool:
+    """Check whether a JSON text has more than `limit` values, without decoding it."""
+    if len(json_text) <= limit or sum(map(json_text.count, (b",", b"[", b"{"))) <= limit:
         return False
-    return any(islice(_NEXT_VALUE.finditer(json_text), MOST_VALUES, None))
+    return any(islice(_NEXT_VALUE.finditer(json_text), limit, None))
 
 
 class SizeBudget:

@@ -1,4 +1,4 @@
-"""JSON of the gateway: what is a value, where it stands, and messages there and back."""
+"""JSON of the gateway: limits, streams of values, and messages there and back."""
 
 import asyncio
 import base64
@@ -12,10 +12,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.server.http.gateway import json_scan, protojson
+from backstay.server.http.gateway import protojson
 from backstay.server.http.gateway.gateway import JsonStream
-from backstay.server.http.gateway.json_scan import DEPTH_LIMIT, EndOfInput, JsonError, JsonType, Node, scan
-from backstay.server.http.gateway.protojson import MappingError
+from backstay.server.http.gateway.protojson import DEPTH_LIMIT, JsonError
 
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),
@@ -24,45 +23,41 @@ VALUES = st.recursive(
 )
 
 
-def _plain(node: Node) -> Any:
-    if node.kind is JsonType.OBJECT:
-        return {name.text: _plain(value) for name, value in node.members}
-    if node.kind is JsonType.ARRAY:
-        return [_plain(item) for item in node.items]
-    return node.text if node.kind is JsonType.STRING else json.loads(node.raw)
+def decoded(data: bytes) -> rpc.RangeRequest:
+    request = rpc.RangeRequest()
+    protojson.decode(data, request)
+    return request
 
 
 @pytest.mark.slow
-@given(VALUES, st.sampled_from([None, 1]), st.booleans())
-def test_a_value_is_read_as_every_other_reader_reads_it(value: Any, indent: int | None, ascii_only: bool) -> None:
-    data = json.dumps(value, indent=indent, ensure_ascii=ascii_only).encode("utf-8", "replace")
-    node, end = scan(data)
-    assert _plain(node) == json.loads(data)
-    assert end == len(data)
-
-
-@given(st.binary(max_size=50))
-def test_invalid_json_is_refused_without_side_effects(data: bytes) -> None:
+@given(VALUES, st.sampled_from(["key", "limit", "sort_order", "serializable", "unknown"]))
+def test_any_value_of_a_field_is_accepted_or_refused_as_invalid(value: Any, name: str) -> None:
     try:
-        node, end = scan(data)
+        request = decoded(json.dumps({name: value}).encode())
     except JsonError:
-        return
-    assert data[node.at : end].strip() == data[node.at : end]
-    json.loads(data[node.at : end].decode("utf-8", "replace"), strict=True)
+        assert name != "unknown"
+    else:
+        assert {field.name for field, _ in request.ListFields()} <= {name}
+
+
+@given(st.binary(max_size=50).filter(lambda data: b"{" not in data and data.strip()))
+def test_invalid_json_is_refused(data: bytes) -> None:
+    with pytest.raises(JsonError):
+        decoded(data)
 
 
 def test_a_value_nested_too_deep_is_refused_and_harms_nothing() -> None:
-    assert scan(b"[" * DEPTH_LIMIT + b"]" * DEPTH_LIMIT)
-    for size in (DEPTH_LIMIT + 2, 100_000):
+    assert decoded(b'{"x":' + b"[" * DEPTH_LIMIT + b"]" * DEPTH_LIMIT + b"}") == rpc.RangeRequest()
+    for size in (DEPTH_LIMIT + 1, 200_000):
         with pytest.raises(JsonError, match="exceeded max depth"):
-            scan(b"[" * size)
+            decoded(b'{"x":' + b"[" * size + b"]" * size + b"}")
 
 
 def test_a_value_of_more_values_than_any_message_has_takes_no_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(json_scan, "VALUES_LIMIT", 3)
-    assert scan(b"[0,0]")
+    monkeypatch.setattr(protojson, "VALUES_LIMIT", 3)
+    assert decoded(b'{"x":[0,0]}') == rpc.RangeRequest()
     with pytest.raises(JsonError, match="more than 3 values"):
-        scan(b"[0,0,0" + b" " * 100)
+        decoded(b'{"x":[0,0,0' + b" " * 100)
 
 
 async def _streamed(pieces: Sequence[bytes]) -> list[bytes]:
@@ -94,9 +89,8 @@ def test_a_value_that_comes_byte_by_byte_is_read_once() -> None:
     assert asyncio.run(_streamed([whole[at : at + 1] for at in range(len(whole))])) == [whole]
 
 
-def test_nothing_but_space_is_no_value() -> None:
-    with pytest.raises(EndOfInput):
-        scan(b" \n\t")
+def test_nothing_but_space_is_an_empty_message() -> None:
+    assert decoded(b" \n\t") == rpc.RangeRequest()
 
 
 RANGES = st.builds(
@@ -132,12 +126,13 @@ def test_a_message_comes_back_from_its_json(message: Any, compact: bool) -> None
 @given(st.binary(max_size=30), st.booleans(), st.booleans())
 def test_bytes_are_read_from_every_base64(data: bytes, for_urls: bool, padded: bool) -> None:
     text = (base64.urlsafe_b64encode if for_urls else base64.b64encode)(data).decode()
-    assert protojson.from_base64(text if padded else text.rstrip("=")) == data
+    assert decoded(json.dumps({"key": text if padded else text.rstrip("=")}).encode()).key == data
 
 
 @pytest.mark.parametrize("text", ["A", "!!!!", "A===", "AAAA=", "-+AA", "AA=A", "é"])
-def test_invalid_base64_gives_none(text: str) -> None:
-    assert protojson.from_base64(text) is None
+def test_invalid_base64_is_refused(text: str) -> None:
+    with pytest.raises(JsonError, match="key must be a string in base64"):
+        decoded(json.dumps({"key": text}).encode())
 
 
 @pytest.mark.parametrize(
@@ -152,6 +147,7 @@ def test_invalid_base64_gives_none(text: str) -> None:
         ('"-9223372036854775808"', -(2**63)),
         ("9223372036854775807", 2**63 - 1),
         ("0e999999999", 0),
+        ("9007199254740993.0", 2**53 + 1),
     ],
 )
 def test_an_integer_is_taken_however_it_is_written(written: str, limit: int) -> None:
@@ -163,13 +159,13 @@ def test_an_integer_is_taken_however_it_is_written(written: str, limit: int) -> 
 @pytest.mark.parametrize(
     "written", ["7.5", '"7x"', '""', "9223372036854775808", "1e400", "1e999999999", "1e-999999999", "true", "[]"]
 )
-def test_an_invalid_integer_is_refused_with_its_position(written: str) -> None:
-    with pytest.raises(MappingError, match=r"\(line 1:10\): invalid value for int64 field limit: "):
+def test_an_invalid_integer_is_refused_with_its_field(written: str) -> None:
+    with pytest.raises(JsonError, match="limit"):
         protojson.decode(f'{{"limit":{written}}}'.encode(), rpc.RangeRequest())
 
 
 def test_a_number_of_a_million_digits_takes_no_time() -> None:
     digits = "9" * 1_000_000
     for written in (digits, f"0.{digits}", f"1e{digits[:100]}"):
-        with pytest.raises(MappingError):
+        with pytest.raises(JsonError):
             protojson.decode(f'{{"limit":{written}}}'.encode(), rpc.RangeRequest())

@@ -15,7 +15,7 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 
 def decode(data: bytes) -> Any:
     """The JSON value in `data`; text that is not UTF-8 becomes U+FFFD. Raises `FormatError`."""
-    if has_too_many_values(data):
+    if has_too_many_values(data, MOST_VALUES):
         raise FormatError("JSON is too large", offset=0, why=f"more than {MOST_VALUES:,} values")
     try:
         text = data.decode("utf-8")

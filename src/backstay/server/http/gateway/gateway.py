@@ -23,9 +23,8 @@ from backstay.server.calls.methods import CLIENT_STREAMS, STREAMS, Op
 from backstay.server.calls.send_queue import Outgoing
 from backstay.server.calls.status_codes import INVALID_ARGUMENT, RESOURCE_EXHAUSTED, UNIMPLEMENTED
 from backstay.server.http.gateway import protojson
-from backstay.server.http.gateway.json_scan import JsonError
 from backstay.server.http.gateway.paths import PREFIX, ROUTES, Route
-from backstay.server.http.gateway.protojson import MappingError
+from backstay.server.http.gateway.protojson import JsonError
 from backstay.server.http.messages import JSON, Exchange, Request, Response, TooLarge
 from backstay.server.identity import MemberIdentity
 
@@ -107,7 +106,7 @@ class Gateway:
             return await self._long(_asked, route, body)
         except TooLarge:
             return failure((RESOURCE_EXHAUSTED, f"the body is larger than {self._body_limit} bytes"))
-        except (JsonError, MappingError) as problem:
+        except JsonError as problem:
             return failure((INVALID_ARGUMENT, str(problem)))
 
     async def _long(self, work: Callable[[Route, bytes], bytes], route: Route, message: bytes) -> bytes:
@@ -162,7 +161,7 @@ class Gateway:
 
         try:
             first = await listen()
-        except (JsonError, MappingError) as problem:
+        except JsonError as problem:
             exchange.respond(failure((INVALID_ARGUMENT, str(problem))))
             return
         stream, outgoing = self._inbox.open(route.op, exchange.request.conn, token_of(exchange.request), b"")
@@ -187,7 +186,7 @@ class Gateway:
             )  # let the store answer this message first, so that `room` includes the answer before the next message
             try:
                 message = await listen()
-            except JsonError, MappingError:
+            except JsonError:
                 break  # as in etcd, an unreadable message ends the client's stream
         self._inbox.event(Op.HALF_CLOSE, stream)
 
@@ -221,7 +220,7 @@ class Gateway:
 
 
 def _asked(route: Route, body: bytes) -> bytes:
-    """Convert a request from JSON to protobuf. Raises `JsonError` and `MappingError`."""
+    """Convert a request from JSON to protobuf. Raises `JsonError`."""
     message = route.request()
     protojson.decode(body, message)
     return message.SerializeToString()
@@ -267,7 +266,7 @@ def _error_line(status: Status) -> bytes:
 #                                     ^                       ^
 #
 # This part only counts brackets to find the end of each value. So it reads each byte once, even if a value arrives in many pieces.
-# `json_scan` then parses the values.
+# `protojson` then parses the values.
 
 
 _MARKS = re.compile(rb'\\.|["\[\]{}]', re.DOTALL)

@@ -1,257 +1,137 @@
-"""Converts protobuf messages to JSON and back, exactly like Go's `protojson` in etcd's gateway.
+"""Converts protobuf messages to JSON and back with protobuf's `json_format`, accepting the same requests as etcd's gateway.
 
     {"header":{"cluster_id":"14841639068965178418", "revision":"2"}, "kvs":[{"key":"YQ==", "version":"1"}]}
 
 To JSON: names as in the .proto files, 64-bit integers as strings, bytes in base64, enumerations by name; zeros are omitted.
 From JSON: names may also be in camel case, numbers may be strings, and enumerations may be numbers; unknown names are ignored.
 
-Error messages are the same as in Go, because some clients compare them. The space after a comma depends on the build of etcd.
+`json_format` is more lenient than Go: it skips invalid characters in base64, rounds large numbers, and reads a list as an empty
+message. Such a request would change the wrong key or lease, so these values are checked first.
 """
 
-import base64
-import binascii
+import itertools
+import json
 import re
-from collections.abc import Iterator
-from typing import Any
+from decimal import Decimal
+from typing import Any, NoReturn
 
+from google.protobuf import json_format
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
-from backstay.server.http.gateway.json_scan import EndOfInput, JsonType, Node, scan
+from backstay.formats.size_limits import has_too_many_values
 
-_KINDS = {
-    FieldDescriptor.TYPE_BOOL: "bool",
-    FieldDescriptor.TYPE_BYTES: "bytes",
-    FieldDescriptor.TYPE_ENUM: "enum",
-    FieldDescriptor.TYPE_INT32: "int32",
-    FieldDescriptor.TYPE_INT64: "int64",
-    FieldDescriptor.TYPE_STRING: "string",
-    FieldDescriptor.TYPE_UINT32: "uint32",
-    FieldDescriptor.TYPE_UINT64: "uint64",
-}
-_RANGES = {
-    "int32": (-(1 << 31), (1 << 31) - 1),
-    "int64": (-(1 << 63), (1 << 63) - 1),
-    "uint32": (0, (1 << 32) - 1),
-    "uint64": (0, (1 << 64) - 1),
-    "enum": (-(1 << 31), (1 << 31) - 1),
-}
-_QUOTED = frozenset({"int64", "uint64"})
-_NUMBER = re.compile(r"(-?)(0|[1-9][0-9]*)(?:\.([0-9]+))?(?:[eE]([+-]?[0-9]+))?")
-OWN_PACKAGE = "backstay."
-"""The prefix of backstay's protobuf packages. Without it, a program could not load both backstay and another etcd client."""
-_LARGEST_EXPONENT = 40
-_BASE64_LINE_ENDS = str.maketrans("", "", "\r\n")
-_TO_STANDARD_ALPHABET = str.maketrans("-_", "+/")
-_ESCAPED = re.compile(r'[\x00-\x1f"\\]')
-_ESCAPES = {'"': '\\"', "\\": "\\\\", "\b": "\\b", "\f": "\\f", "\n": "\\n", "\r": "\\r", "\t": "\\t"}
+DEPTH_LIMIT = 128
+"""The deepest nesting that is accepted. No useful transaction is that deep, and Python's stack is large enough for it."""
+VALUES_LIMIT = 250_000
+"""The most values in one message, enough for 60,000 operations in a transaction."""
+
+_SPACE = b" \t\r\n"
+_NUMBER = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][+-]?[0-9]+)?")
+_BASE64 = re.compile(r"([A-Za-z0-9+/]*+|[A-Za-z0-9_-]*+)(={0,2})")
+_TO_URL_SAFE_BASE64 = str.maketrans("+/", "-_", "\r\n=")
+"""`json_format` decodes with `urlsafe_b64decode`, which warns that it will discard `+` and `/` in a future Python."""
 _FOR_WEB_PAGES = {ord(char): f"\\u{ord(char):04x}" for char in "<>&\u2028\u2029"}
 
 
-class MappingError(Exception):
-    """Raised for valid JSON that does not match the message type, with Go's message."""
-
-
-# --- to JSON ---
+class JsonError(ValueError):
+    """A request that is not valid JSON, exceeds a limit, or does not match the message type."""
 
 
 def encode(message: Message, separator: str = ", ") -> str:
-    """A message as JSON on one line."""
-    return "{" + separator.join(_members(message, separator)) + "}"
+    """Format a message as JSON on one line."""
+    fields = json_format.MessageToDict(message, preserving_proto_field_name=True)
+    return json.dumps(fields, ensure_ascii=False, separators=(separator, ":"))
 
 
 def encode_compact(message: Message) -> str:
-    """A message as JSON without spaces, and with the escapes that make JSON safe in a web page. Streams use this form."""
+    """Format a message for a stream: without spaces, and with the escapes that make JSON safe in a web page."""
     return encode(message, ",").translate(_FOR_WEB_PAGES)
 
 
 def quoted(text: str) -> str:
-    """A string in JSON."""
-    return '"' + _ESCAPED.sub(lambda found: _ESCAPES.get(found[0], f"\\u{ord(found[0]):04x}"), text) + '"'
-
-
-def _members(message: Message, separator: str) -> Iterator[str]:
-    for field, value in message.ListFields():
-        if field.is_repeated:
-            shown = "[" + separator.join(_value(field, element, separator) for element in value) + "]"
-        else:
-            shown = _value(field, value, separator)
-        yield f'"{field.name}":{shown}'
-
-
-def _value(field: FieldDescriptor, value: Any, separator: str) -> str:
-    if field.message_type is not None:
-        return encode(value, separator)
-    if field.enum_type is not None:
-        named = field.enum_type.values_by_number.get(value)
-        return f'"{named.name}"' if named is not None else str(value)
-    kind = _KINDS[field.type]
-    if kind == "bytes":
-        return f'"{base64.b64encode(value).decode("ascii")}"'
-    if kind == "string":
-        return quoted(value)
-    if kind == "bool":
-        return "true" if value else "false"
-    return f'"{value}"' if kind in _QUOTED else str(value)
-
-
-# --- from JSON ---
+    """Format a string as JSON."""
+    return json.dumps(text, ensure_ascii=False)
 
 
 def decode(data: bytes, message: Message) -> None:
-    """Fill `message` from the first JSON value in `data`. White space alone is an empty message.
-
-    Raises `json_scan.JsonError` or `MappingError`.
-    """
+    """Fill `message` from the first JSON value in `data`. White space alone is an empty message. Raises `JsonError`."""
+    if has_too_many_values(data, VALUES_LIMIT):
+        raise JsonError(f"the request has more than {VALUES_LIMIT:,} values")
+    # An object becomes a tuple of pairs, so that a duplicate field can be detected.
+    decoder = json.JSONDecoder(object_pairs_hook=tuple, parse_float=Decimal, parse_constant=_reject_constant)
     try:
-        node, _ = scan(data)
-    except EndOfInput:
-        return
-    fill(data, node, message)
+        value, _ = decoder.raw_decode((data.lstrip(_SPACE) or b"{}").decode())
+        _check_depth_and_text(value, 0)
+        json_format.ParseDict(_checked_message(value, message.DESCRIPTOR), message, ignore_unknown_fields=True)
+    except RecursionError as problem:
+        raise JsonError("invalid request: exceeded max depth") from problem
+    except (ValueError, ArithmeticError, json_format.ParseError) as problem:
+        raise JsonError(f"invalid request: {problem}") from problem
 
 
-def fill(data: bytes, node: Node, message: Message) -> None:
-    """Fill `message` from an object of `data`. Raises `MappingError`."""
-    filler = _Filler(data, node.at)
-    filler.check_text(node)
-    filler.message(node, message)
+def _reject_constant(name: str) -> NoReturn:
+    raise ValueError(f"{name} is not valid JSON")
 
 
-class _Filler:
-    def __init__(self, data: bytes, start: int) -> None:
-        self._data = data
-        self._start = start
-
-    def message(self, node: Node, message: Message) -> None:
-        if node.kind is not JsonType.OBJECT:
-            raise self._unexpected(node)
-        seen: set[int] = set()
-        chosen: set[str] = set()
-        for name, value in node.members:
-            field = _find(message.DESCRIPTOR, name.text)
-            if field is None:
-                continue
-            if field.number in seen:
-                raise self._error(name, f"duplicate field {name.raw}")
-            seen.add(field.number)
-            if value.kind is JsonType.NULL:
-                continue
-            if field.is_repeated:
-                self._list(value, field, getattr(message, field.name))
-                continue
-            choice = field.containing_oneof
-            if choice is not None:
-                if choice.full_name in chosen:
-                    said = choice.full_name.removeprefix(OWN_PACKAGE)
-                    raise self._error(name, f"error parsing {name.raw}, oneof {said} is already set")
-                chosen.add(choice.full_name)
-            if field.message_type is not None:
-                inner = getattr(message, field.name)
-                inner.SetInParent()
-                self.message(value, inner)
-            elif (read := self._scalar(value, field)) is not None:
-                setattr(message, field.name, read)
-
-    def check_text(self, node: Node) -> None:
-        """Raise `MappingError` with the position of the first string that is not UTF-8."""
-        try:
-            self._data.decode()
-        except UnicodeDecodeError as problem:
-            strings = [string for string in node.strings() if string.at <= problem.start]
-            if strings:
-                field_path = self._position_text(max(strings, key=lambda string: string.at))
-                raise MappingError(f"proto:\u00a0syntax error {field_path}: invalid UTF-8 in string") from problem
-
-    def _list(self, node: Node, field: FieldDescriptor, target: Any) -> None:
-        if node.kind is not JsonType.ARRAY:
-            raise self._unexpected(node)
-        for item in node.items:
-            if field.message_type is not None:
-                self.message(item, target.add())
-            elif (read := self._scalar(item, field)) is not None:
-                target.append(read)
-
-    def _scalar(self, node: Node, field: FieldDescriptor) -> Any:
-        """The value of a field; None for an unknown name in an enumeration, which is ignored."""
-        kind = _KINDS[field.type]
-        if kind == "bool":
-            if node.kind is JsonType.BOOLEAN:
-                return node.raw == "true"
-        elif kind == "string":
-            if node.kind is JsonType.STRING:
-                return node.text
-        elif kind == "bytes":
-            if node.kind is JsonType.STRING and (read := from_base64(node.text)) is not None:
-                return read
-        elif kind == "enum" and node.kind is JsonType.STRING:
-            assert field.enum_type is not None
-            named = field.enum_type.values_by_name.get(node.text)
-            return None if named is None else named.number
-        elif (number := _integer(node, kind)) is not None:
-            return number
-        raise self._error(node, f"invalid value for {kind} field {field.json_name}: {node.raw}")
-
-    def _position_text(self, node: Node) -> str:
-        before = self._data[self._start : node.at]
-        line = before.count(b"\n") + 1
-        column = len(before[before.rfind(b"\n") + 1 :].decode("utf-8", "replace")) + 1
-        return f"(line {line}:{column})"
-
-    def _error(self, node: Node, what: str) -> MappingError:
-        return MappingError(f"proto:\u00a0{self._position_text(node)}: {what}")
-
-    def _unexpected(self, node: Node) -> MappingError:
-        return MappingError(f"proto:\u00a0syntax error {self._position_text(node)}: unexpected token {node.raw}")
+def _check_depth_and_text(value: Any, depth: int) -> None:
+    """Check all values, including those of unknown fields."""
+    if depth > DEPTH_LIMIT:
+        raise RecursionError
+    if isinstance(value, str):
+        value.encode()  # fails for half of a surrogate pair
+    elif isinstance(value, tuple | list):
+        for item in itertools.chain.from_iterable(value) if isinstance(value, tuple) else value:
+            _check_depth_and_text(item, depth + 1)
 
 
-def _find(descriptor: Any, name: str) -> FieldDescriptor | None:
-    found: FieldDescriptor | None = descriptor.fields_by_camelcase_name.get(name) or descriptor.fields_by_name.get(name)
-    return found
+def _checked_message(pairs: Any, descriptor: Any) -> dict[str, Any]:
+    if not isinstance(pairs, tuple):
+        raise ValueError(f"{descriptor.name} must be an object")
+    fields: dict[str, Any] = {}
+    for name, value in pairs:
+        field = descriptor.fields_by_camelcase_name.get(name) or descriptor.fields_by_name.get(name)
+        if field is None:
+            continue
+        if field.name in fields:
+            raise ValueError(f"duplicate field {name}")
+        if value is None or not field.is_repeated:
+            fields[field.name] = _checked_value(value, field)
+        elif isinstance(value, list):
+            fields[field.name] = [_checked_value(item, field) for item in value]
+        else:
+            raise ValueError(f"the field {field.name} must be a list")
+    return fields
 
 
-def from_base64(text: str) -> bytes | None:
-    """Decode base64 in either alphabet, with or without padding; None if it is invalid."""
-    if "-" in text or "_" in text:
-        if "+" in text or "/" in text:
-            return None
-        text = text.translate(_TO_STANDARD_ALPHABET)
-    padded = len(text) % 4 == 0
-    text = text.translate(_BASE64_LINE_ENDS)
-    if not padded:
-        if "=" in text or len(text) % 4 == 1:
-            return None
-        text += "=" * (-len(text) % 4)
-    try:
-        return base64.b64decode(text, validate=True)
-    except binascii.Error, ValueError:
-        return None
+def _checked_value(value: Any, field: FieldDescriptor) -> Any:
+    if value is None or field.type in (field.TYPE_BOOL, field.TYPE_STRING):
+        return value
+    if field.message_type is not None:
+        return _checked_message(value, field.message_type)
+    if field.type == field.TYPE_BYTES:
+        if not isinstance(value, str) or not _is_base64(value):
+            raise ValueError(f"the field {field.name} must be a string in base64")
+        return value.translate(_TO_URL_SAFE_BASE64)
+    if field.enum_type is not None and isinstance(value, str):
+        return value if value in field.enum_type.values_by_name else ""  # an unknown name is ignored, even "1"
+    return _integer(value, field)
 
 
-def _integer(node: Node, kind: str) -> int | None:
-    """An integer that is written as a number or in a string; None if it is invalid or out of range."""
-    written = node.raw if node.kind is JsonType.NUMBER else node.text if node.kind is JsonType.STRING else ""
-    if node.kind is JsonType.STRING and kind == "enum":
-        return None
-    found = _NUMBER.fullmatch(written)
+def _integer(value: Any, field: FieldDescriptor) -> int:
+    limit = 1 << 64 if field.enum_type is None else 1 << 31
+    if isinstance(value, int | str | Decimal) and _NUMBER.fullmatch(str(value)):
+        number = Decimal(value)
+        if -limit <= number < limit and number == int(number):
+            return int(number)
+    raise ValueError(f"the field {field.name} must be an integer in the range of its type")
+
+
+def _is_base64(text: str) -> bool:
+    """Check whether `text` is base64 in either alphabet, with or without padding. Line breaks count only for the length."""
+    found = _BASE64.fullmatch(text.replace("\r", "").replace("\n", ""))
     if found is None:
-        return None
-    sign, whole, fraction, exponent = found.groups(default="")
-    shift = int(exponent or "0") if len(exponent) <= 3 else _LARGEST_EXPONENT + 1
-    digits = whole + fraction
-    decimals = len(fraction) - shift
-    if not digits.strip("0"):
-        value = 0
-    elif abs(shift) > _LARGEST_EXPONENT or len(digits) > 2 * _LARGEST_EXPONENT:
-        return None
-    elif decimals <= 0:
-        value = int(digits + "0" * -decimals)
-    else:
-        kept, dropped = digits[:-decimals] or "0", digits[-decimals:]
-        if dropped.strip("0"):
-            return None
-        value = int(kept)
-    value = -value if sign else value
-    low, high = _RANGES[kind]
-    if not low <= value <= high or (sign and low == 0):
-        return None
-    return value
+        return False
+    if len(text) % 4 == 0:
+        return len(found[0]) % 4 == 0
+    return not found[2] and len(found[0]) % 4 != 1
