@@ -2,19 +2,23 @@
 
     # HELP etcd_mvcc_put_total Puts.
     # TYPE etcd_mvcc_put_total counter
-    etcd_mvcc_put_total 17
+    etcd_mvcc_put_total 17.0
 
-The library prometheus-client is not used, because it would count everything a second time: the store already has most numbers.
+prometheus-client only formats the page. Its own counters are not used, because the store already has most numbers.
 """
 
+import itertools
+import math
 import os
 import resource
 import time
 from collections import Counter
-from collections.abc import Iterator, Mapping
-from decimal import Decimal
+from collections.abc import Iterable, Iterator, Mapping
 from http import HTTPStatus
 from pathlib import Path
+
+from prometheus_client import Metric, generate_latest
+from prometheus_client.utils import floatToGoString
 
 from backstay.runtime import native
 from backstay.server.calls.call_counters import Traffic
@@ -33,6 +37,8 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores"
 
 Labels = Mapping[str, str]
 
+_COUNTERS_WITHOUT_SUFFIX = [name for name, kind, *_ in METRICS if kind == "counter" and not name.endswith("_total")]
+"""prometheus-client adds `_total` to these names of etcd in the HELP and TYPE lines, where `page` removes it again."""
 _REQUEST_TIMES = {
     APPLY: "How long changes took to apply.",
     RANGE: "How long ranges took.",
@@ -65,57 +71,53 @@ class Metrics:
 
     def page(self, _: Request) -> Response:
         """The whole page."""
-        self._traffic.update()
-        lines = [*self._stated(), *self._counted(), *self._calls(), *_process()]
-        body = "".join(f"{line}\n" for line in lines).encode()
+        body = generate_latest(self)
+        for name in _COUNTERS_WITHOUT_SUFFIX:
+            body = body.replace(f" {name}_total ".encode(), f" {name} ".encode())
         return Response(HTTPStatus.OK, (("Content-Type", CONTENT_TYPE),), body)
 
-    def _stated(self) -> Iterator[str]:
-        meaning = "Always 1; the labels show whether the Rust extension is used (native) or only Python, and why."
-        yield from _family("backstay_implementation", "gauge", meaning)
-        labels = {"implementation": native.IMPLEMENTATION, "reason": native.absent or ""}
-        yield _sample("backstay_implementation", 1, labels)
-        yield from _family("etcd_cluster_version", "gauge", "Always 1; the label shows the version of the cluster.")
-        yield _sample("etcd_cluster_version", 1, {"cluster_version": CLUSTER_VERSION.rpartition(".")[0]})
-        yield from _family("etcd_server_version", "gauge", "Always 1; the label shows the version that clients see.")
-        yield _sample("etcd_server_version", 1, {"server_version": VERSION})
-        member = f"{self._identity.member:x}"
-        yield from _family("etcd_server_id", "gauge", "Always 1; the label shows the member's id, in hex.")
-        yield _sample("etcd_server_id", 1, {"server_id": member})
-        yield from _family("etcd_network_known_peers", "gauge", "1 for every known member.")
-        yield _sample("etcd_network_known_peers", 1, {"Local": member, "Remote": member})
-        yield from _family("etcd_server_healthcheck", "gauge", "1 if the last run of the check passed, otherwise 0.")
-        for (kind, name), good in sorted(self._states.items()):
-            yield _sample("etcd_server_healthcheck", int(good), {"name": name, "type": kind})
-        yield from _family("etcd_server_healthchecks_total", "counter", "Checks that were made.")
-        for (kind, name, good), number in sorted(self._checks.items()):
-            labels = {"name": name, "status": "success" if good else "error", "type": kind}
-            yield _sample("etcd_server_healthchecks_total", number, labels)
-        yield from _family(
-            "backstay_server_transport",
-            "gauge",
-            "Always 1; the labels show the transport, and the reason if it is not native.",
-        )
-        yield _sample("backstay_server_transport", 1, self._transport._asdict())
-        alarms = self._statistics.alarms()
-        if alarms:
-            yield from _family("etcd_debugging_server_alarms", "gauge", "1 for every alarm that is raised.")
-            for alarm in alarms:
-                yield _sample("etcd_debugging_server_alarms", 1, {"alarm_type": alarm, "server_id": member})
+    def collect(self) -> list[Metric]:
+        """Return the current value of every metric."""
+        self._traffic.update()
+        return [*self._stated(), *self._counted(), *self._calls(), *_process()]
 
-    def _counted(self) -> Iterator[str]:
+    def _stated(self) -> Iterator[Metric]:
+        meaning = "Always 1; the labels show whether the Rust extension is used (native) or only Python, and why."
+        labels = {"implementation": native.IMPLEMENTATION, "reason": native.absent or ""}
+        yield _family("backstay_implementation", "gauge", meaning, [(labels, 1)])
+        meaning = "Always 1; the label shows the version of the cluster."
+        labels = {"cluster_version": CLUSTER_VERSION.rpartition(".")[0]}
+        yield _family("etcd_cluster_version", "gauge", meaning, [(labels, 1)])
+        meaning = "Always 1; the label shows the version that clients see."
+        yield _family("etcd_server_version", "gauge", meaning, [({"server_version": VERSION}, 1)])
+        member = f"{self._identity.member:x}"
+        meaning = "Always 1; the label shows the member's id, in hex."
+        yield _family("etcd_server_id", "gauge", meaning, [({"server_id": member}, 1)])
+        labels = {"Local": member, "Remote": member}
+        yield _family("etcd_network_known_peers", "gauge", "1 for every known member.", [(labels, 1)])
+        states = (({"name": name, "type": kind}, good) for (kind, name), good in sorted(self._states.items()))
+        yield _family("etcd_server_healthcheck", "gauge", "1 if the last run of the check passed, otherwise 0.", states)
+        checks = (
+            ({"name": name, "status": "success" if good else "error", "type": kind}, number)
+            for (kind, name, good), number in sorted(self._checks.items())
+        )
+        yield _family("etcd_server_healthchecks_total", "counter", "Checks that were made.", checks)
+        meaning = "Always 1; the labels show the transport, and the reason if it is not native."
+        yield _family("backstay_server_transport", "gauge", meaning, [(self._transport._asdict(), 1)])
+        alarms = [({"alarm_type": alarm, "server_id": member}, 1) for alarm in self._statistics.alarms()]
+        if alarms:
+            yield _family("etcd_debugging_server_alarms", "gauge", "1 for every alarm that is raised.", alarms)
+
+    def _counted(self) -> Iterator[Metric]:
         numbers = {**ALWAYS, **self._health, **self._asked_for(), **self._statistics.numbers()}
         durations = self._statistics.durations()
         for name, kind, meaning, bounds in METRICS:
-            yield from _family(name, kind, meaning)
             if kind == "histogram":
-                yield from _histogram(name, durations.get(name) or Durations(bounds))
+                yield _histogram(name, meaning, [({}, durations.get(name) or Durations(bounds))])
             else:
-                yield _sample(name, numbers.get(name, 0))
+                yield _family(name, kind, meaning, [({}, numbers.get(name, 0))])
         for name, meaning in _REQUEST_TIMES.items():
-            yield from _family(name, "histogram", meaning)
-            for labels, found in self._statistics.labelled_durations(name):
-                yield from _histogram(name, found, labels)
+            yield _histogram(name, meaning, self._statistics.labelled_durations(name))
 
     def _asked_for(self) -> Mapping[str, float]:
         """Counts of answered calls. The operations inside transactions are not included."""
@@ -130,35 +132,34 @@ class Metrics:
             "etcd_debugging_lease_revoked_total": sent[Op.LEASE_REVOKE],
         }
 
-    def _calls(self) -> Iterator[str]:
+    def _calls(self) -> Iterator[Metric]:
         traffic = self._traffic
-        yield from _family("etcd_server_client_requests_total", "counter", "Calls by the version that clients send.")
-        for (kind, version), number in sorted(traffic.by_version.items()):
-            labels = {"client_api_version": version, "type": kind}
-            yield _sample("etcd_server_client_requests_total", number, labels)
-        yield from _family(
-            "etcd_network_client_grpc_received_bytes_total", "counter", "Bytes of messages from clients."
+        by_version = (
+            ({"client_api_version": version, "type": kind}, number)
+            for (kind, version), number in sorted(traffic.by_version.items())
         )
-        yield _sample("etcd_network_client_grpc_received_bytes_total", traffic.received_bytes)
-        yield from _family("etcd_network_client_grpc_sent_bytes_total", "counter", "Bytes of messages to clients.")
-        yield _sample("etcd_network_client_grpc_sent_bytes_total", traffic.sent_bytes)
-        yield from _family("grpc_server_handled_total", "counter", "Calls that have ended, by their status.")
-        for op in PATHS:
-            for number, code in enumerate(NAMES):
-                yield _sample("grpc_server_handled_total", traffic.ended[op, number], _method(op, code))
+        meaning = "Calls by the version that clients send."
+        yield _family("etcd_server_client_requests_total", "counter", meaning, by_version)
+        for name, size, meaning in (
+            (
+                "etcd_network_client_grpc_received_bytes_total",
+                traffic.received_bytes,
+                "Bytes of messages from clients.",
+            ),
+            ("etcd_network_client_grpc_sent_bytes_total", traffic.sent_bytes, "Bytes of messages to clients."),
+        ):
+            yield _family(name, "counter", meaning, [({}, size)])
+        ended = ((_method(op, code), traffic.ended[op, number]) for op in PATHS for number, code in enumerate(NAMES))
+        yield _family("grpc_server_handled_total", "counter", "Calls that have ended, by their status.", ended)
         if traffic.handling:
-            yield from _family("grpc_server_handling_seconds", "histogram", "How long calls took.")
-            for op in PATHS:
-                if op in traffic.handling:
-                    yield from _histogram("grpc_server_handling_seconds", traffic.handling[op], _method(op))
+            handling = ((_method(op), traffic.handling[op]) for op in PATHS if op in traffic.handling)
+            yield _histogram("grpc_server_handling_seconds", "How long calls took.", handling)
         for name, counts, meaning in (
             ("grpc_server_msg_received_total", traffic.received, "Messages from clients."),
             ("grpc_server_msg_sent_total", traffic.sent, "Messages to clients."),
             ("grpc_server_started_total", traffic.started, "Calls that have begun."),
         ):
-            yield from _family(name, "counter", meaning)
-            for op in PATHS:
-                yield _sample(name, counts[op], _method(op))
+            yield _family(name, "counter", meaning, ((_method(op), counts[op]) for op in PATHS))
 
 
 def _method(op: Op, code: str = "") -> Labels:
@@ -168,45 +169,25 @@ def _method(op: Op, code: str = "") -> Labels:
     return {"grpc_code": code, **labels} if code else labels
 
 
-def _family(name: str, kind: str, meaning: str) -> Iterator[str]:
-    yield f"# HELP {name} {meaning}"
-    yield f"# TYPE {name} {kind}"
+def _family(name: str, kind: str, meaning: str, series: Iterable[tuple[Labels, float]]) -> Metric:
+    family = Metric(name.removesuffix("_total") if kind == "counter" else name, meaning, kind)
+    for labels, value in series:
+        family.add_sample(name, dict(labels), value)
+    return family
 
 
-def _sample(name: str, value: float, labels: Labels | None = None) -> str:
-    shown = ",".join(f'{key}="{_escaped(text)}"' for key, text in labels.items()) if labels else ""
-    return f"{name}{{{shown}}} {_number(value)}" if shown else f"{name} {_number(value)}"
+def _histogram(name: str, meaning: str, series: Iterable[tuple[Labels, Durations]]) -> Metric:
+    family = Metric(name, meaning, "histogram")
+    for labels, durations in series:
+        for bound, count in zip((*durations.bounds, math.inf), itertools.accumulate(durations.counts), strict=True):
+            # etcd writes le="1", which Prometheus 2 distinguishes from le="1.0".
+            family.add_sample(f"{name}_bucket", {**labels, "le": floatToGoString(bound).removesuffix(".0")}, count)
+        family.add_sample(f"{name}_sum", dict(labels), durations.total)
+        family.add_sample(f"{name}_count", dict(labels), sum(durations.counts))
+    return family
 
 
-def _histogram(name: str, durations: Durations, labels: Labels | None = None) -> Iterator[str]:
-    labels = labels or {}
-    below = 0
-    for bound, counted in zip(durations.bounds, durations.counts, strict=False):
-        below += counted
-        yield _sample(f"{name}_bucket", below, {**labels, "le": _number(bound)})
-    whole = below + durations.counts[-1]
-    yield _sample(f"{name}_bucket", whole, {**labels, "le": "+Inf"})
-    yield _sample(f"{name}_sum", durations.total, labels)
-    yield _sample(f"{name}_count", whole, labels)
-
-
-def _number(value: float) -> str:
-    """A number as Go writes it: with an exponent if it is below 0.0001, or a million or more."""
-    if value == 0 or 1e-4 <= abs(value) < 1e6:
-        return str(int(value)) if value == int(value) else repr(value)
-    _, digits, exponent = Decimal(repr(float(value))).normalize().as_tuple()
-    assert isinstance(exponent, int)  # it is finite
-    power = len(digits) - 1 + exponent
-    first, *rest = map(str, digits)
-    mantissa = f"{first}.{''.join(rest)}" if rest else first
-    return f"{'-' if value < 0 else ''}{mantissa}e{'-' if power < 0 else '+'}{abs(power):02}"
-
-
-def _escaped(text: str) -> str:
-    return text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
-
-
-def _process() -> Iterator[str]:
+def _process() -> Iterator[Metric]:
     """The standard metrics of a process; only on Linux."""
     usage = resource.getrusage(resource.RUSAGE_SELF)
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -228,5 +209,4 @@ def _process() -> Iterator[str]:
         ("process_start_time_seconds", "gauge", "When the process began, in seconds since 1970.", round(started, 2)),
         ("process_virtual_memory_bytes", "gauge", "Memory that is mapped.", int(pages[0]) * resource.getpagesize()),
     ):
-        yield from _family(name, kind, meaning)
-        yield _sample(name, value)
+        yield _family(name, kind, meaning, [({}, value)])
