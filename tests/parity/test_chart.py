@@ -299,8 +299,8 @@ def test_the_chart_takes_the_other_forms_of_a_value_too(package: Path) -> None:
     written = tomllib.loads(KUBEADM)
     written["alert"] = ["one@example.org", "ops@example.org"]
     written["tiers"] = {
-        "words": {"like": "production", "keep": "30 days", "rto": "1h30m", "archive": "weekly"},
-        "rules": {"like": "production", "keep": ["1h:2d", "1d:30d"], "rto": "PT15M"},
+        "words": {"like": "production", "keep": "30 d", "rto": "1h30m", "archive": "1w"},
+        "rules": {"like": "production", "keep": ["1h:2d", "1d:30d"], "rto": "15min"},
         "rule": {"like": "production", "keep": "1d:30d"},
     }
     made = objects(package, {"configuration": written})

@@ -1,9 +1,9 @@
-"""Parses a length of time in the forms that people type. All options and backstay.toml use it.
+"""Parses a length of time. All options and backstay.toml use it.
 
-    15m  15min  "15 minutes"  900s  PT15M      15 minutes
-    1h30m  1.5h                                90 minutes
-    30d  "30 days"  P30D                       30 days; hours (h) and weeks (w) have the same forms
-    1mo  monthly  1y  P1Y                      a calendar month, a calendar year
+    15m  15min  900s      15 minutes
+    1h30m  1.5h           90 minutes
+    30d  4w               30 days, 4 weeks
+    1mo  1y               a calendar month, a calendar year
 
 A lowercase `m` means minutes, as in Go and Prometheus. An uppercase `M` is refused, because other programs use it for months.
 """
@@ -12,23 +12,10 @@ import re
 from fractions import Fraction
 from typing import NamedTuple
 
-_UNITS = {
-    "s": ("s", "sec", "secs", "second", "seconds"),
-    "m": ("m", "min", "mins", "minute", "minutes"),
-    "h": ("h", "hr", "hrs", "hour", "hours"),
-    "d": ("d", "day", "days"),
-    "w": ("w", "wk", "wks", "week", "weeks"),
-    "mo": ("mo", "mon", "month", "months"),
-    "y": ("y", "yr", "yrs", "year", "years"),
-}
-_UNIT_OF = {word: unit for unit, words in _UNITS.items() for word in words}
-_WORDS = {"hourly": "1h", "daily": "1d", "weekly": "1w", "monthly": "1mo", "yearly": "1y", "annually": "1y"}
+_UNITS = {"s": "s", "m": "m", "min": "m", "h": "h", "d": "d", "w": "w", "mo": "mo", "y": "y"}
 _SECONDS = {"w": 7 * 86400, "d": 86400, "h": 3600, "m": 60, "s": 1}
 """The seconds of each unit with a fixed length, longest unit first."""
 _PART = re.compile(r"\s*(\d{1,9})(?:[.,](\d{1,3}))?\s*([a-z]+)", re.ASCII)
-_ISO = re.compile(
-    r"P(?:(\d{1,5})Y)?(?:(\d{1,5})M)?(?:(\d{1,5})W)?(?:(\d{1,5})D)?(T(?:(\d{1,5})H)?(?:(\d{1,5})M)?(?:(\d{1,9})S)?)?"
-)
 _MOST = 99999
 _EXAMPLES = "write it as 15m, 6h, 30d, 4w, 1mo or 1y"
 
@@ -62,10 +49,10 @@ class InvalidLength(ValueError):
 def read_length(text: str) -> Length:
     """Parse `text`. Raises `InvalidLength`."""
     plain = text.strip()
-    if re.search(r"\d\s*M\s*$", plain, re.ASCII) and not plain.startswith("P"):
-        number = re.sub(r"\D", "", plain)
+    parts = _parts(plain.lower())
+    if parts and re.search(r"\d\s*M$", plain, re.ASCII):
+        number = parts[-1][0]
         raise InvalidLength(f"{text!r} can be minutes or months", f"write {number}min or {number}mo")
-    parts = _iso_parts(plain) or _parts(_WORDS.get(plain.lower(), plain.lower()))
     if parts is None:
         what = "has no unit" if plain.isdecimal() else "is not a length of time"
         raise InvalidLength(f"{text!r} {what}", _EXAMPLES)
@@ -75,21 +62,11 @@ def read_length(text: str) -> Length:
     return found
 
 
-def _iso_parts(text: str) -> list[tuple[Fraction, str]] | None:
-    """The parts of an ISO 8601 duration such as P7D; None for anything else."""
-    found = _ISO.fullmatch(text)
-    if found is None or found[5] == "T":
-        return None
-    numbers = (found[1], found[2], found[3], found[4], found[6], found[7], found[8])
-    units = ("y", "mo", "w", "d", "h", "m", "s")
-    return [(Fraction(number), unit) for number, unit in zip(numbers, units, strict=True) if number]
-
-
 def _parts(text: str) -> list[tuple[Fraction, str]] | None:
     """The parts of a text such as `1h30m`; None for anything else."""
     parts, position = [], 0
     while found := _PART.match(text, position):
-        unit = _UNIT_OF.get(found[3])
+        unit = _UNITS.get(found[3])
         if unit is None:
             return None
         parts.append((Fraction(f"{found[1]}.{found[2] or 0}"), unit))

@@ -13,7 +13,7 @@ A time without an offset is in UTC. `resolve/time_zones.py` rejects such a time 
 
 `read_relative` parses relative times:
 
-    now, 2h, 3 days ago, an hour ago
+    now, 2h, 3d ago
     yesterday, friday                     the whole day; `last friday` if today is a Friday
     yesterday 07:05, friday at 6 pm       that moment, or the backup of that minute
     18:00, 18:00:06 UTC                   that moment of today, which must have passed
@@ -156,7 +156,7 @@ def _read_relative(text: str, now: datetime) -> Span | None:
         clock = _CLOCK.fullmatch(rest)
         return None if clock is None else _at_clock(midnight, clock)
     try:
-        ago = read_length(re.sub(r"^an? ", "1 ", text.strip().removesuffix("ago"))).seconds
+        ago = read_length(text.strip().removesuffix("ago")).seconds
     except ValueError:
         return None
     return None if ago is None else Span(now - timedelta(seconds=ago), timedelta(0))

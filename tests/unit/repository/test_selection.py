@@ -79,7 +79,7 @@ def test_an_inexact_match_names_the_nearest_backups(repo: SampleRepository, want
 @pytest.mark.parametrize(
     ("wanted", "sequence"),
     [
-        ("Latest", 3), ("today", 3), ("Today 0:20", 2), ("today at 00:15", 2), ("30m", 3), ("50 minutes ago", 2), ("PT1H", 1),
+        ("Latest", 3), ("today", 3), ("Today 0:20", 2), ("today at 00:15", 2), ("30m", 3), ("50m ago", 2), ("1h", 1),
         ("20261125", 3),
     ],
 )  # fmt: skip

@@ -8,13 +8,13 @@ from backstay.text.durations import read_length
 @pytest.mark.parametrize(
     ("canonical", "spellings"),
     [
-        ("15m", ("15m", "15min", "15 minutes", "PT15M", "15 Min", " 15m ")),
-        ("90m", ("1h30m", "1.5h", "1,5 hours", "90m", "PT1H30M")),
-        ("30d", ("30d", "30 days", "30D", "P30D")),
-        ("1mo", ("1mo", "monthly", "1 month", "P1M")),
-        ("1y", ("1y", "yearly", "P1Y", "1 year")),
+        ("15m", ("15m", "15min", "15 Min", " 15m ")),
+        ("90m", ("1h30m", "1.5h", "1,5h", "90m")),
+        ("30d", ("30d", "30D")),
+        ("1mo", ("1mo",)),
+        ("1y", ("1y",)),
         ("12h", ("0.5d", "12h")),
-        ("900s", ("900s", "900 seconds")),
+        ("900s", ("900s",)),
     ],
 )
 def test_every_spelling_means_the_same_length(canonical: str, spellings: tuple[str, ...]) -> None:
@@ -22,7 +22,7 @@ def test_every_spelling_means_the_same_length(canonical: str, spellings: tuple[s
 
 
 @pytest.mark.parametrize(
-    "text", ["", "m", "0m", "-1d", "1x", "7 Tage", "P", "PT", "P1Y2M", "999999h", "1h 30", "1.5mo"]
+    "text", ["", "m", "0m", "-1d", "1x", "7 Tage", "PT15M", "30 days", "monthly", "999999h", "1h 30", "1.5mo"]
 )
 def test_an_invalid_duration_is_refused_with_the_right_spelling(text: str) -> None:
     with pytest.raises(ValueError, match="write it as 15m"):

@@ -69,7 +69,7 @@ def test_an_ambiguous_time_is_refused_with_the_right_spelling(text: str, spellin
     ("text", "time"),
     [
         ("now", "2026-10-01T17:00"),
-        ("an hour ago", "2026-10-01T16:00"),
+        ("1h ago", "2026-10-01T16:00"),
         ("4 pm", "2026-10-01T16:00"),
         ("18:30+02:00", "2026-10-01T16:30"),
         ("16:30:05Z", "2026-10-01T16:30"),
