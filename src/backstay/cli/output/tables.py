@@ -2,13 +2,17 @@
 
 A file or a pipe gets the whole table. On a terminal (`line_wrap.fitted`), cells have their short forms, and a table that is too
 wide loses columns. Widths count terminal cells, so East Asian names stay aligned. `etcd_tables.py` draws etcd's own tables.
+
+The rows are not rendered with `rich.table`, which adds a third to the CPU time of a short `list`, is about 40 times
+slower per row, and truncates or breaks long cells.
 """
 
-import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
 from itertools import zip_longest
 from typing import NamedTuple
+
+lazy from rich.cells import cell_len
 
 from backstay.cli.output import line_wrap
 from backstay.text.escapes import escaped
@@ -151,12 +155,7 @@ def printable(value: object) -> str:
 
 def cell_width(text: str) -> int:
     """The width of `text` in terminal cells."""
-    if text.isascii():
-        return len(text)
-    return sum(
-        0 if unicodedata.combining(character) else 1 + (unicodedata.east_asian_width(character) in "WF")
-        for character in text
-    )
+    return len(text) if text.isascii() else cell_len(text)
 
 
 def pad(text: str, width: int, align: Align) -> str:
