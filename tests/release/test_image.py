@@ -80,6 +80,7 @@ def test_nothing_that_runs_another_program_is_in_it(image: tuple[Path, dict[str,
 def test_every_library_is_there_and_every_module_is_compiled(image: tuple[Path, dict[str, Any]]) -> None:
     root, _ = image
     names = "grpc, obstore, bcrypt, pyrage, google_crc32c, yaml, rich"
+    names += ", cbor2, msgspec, prometheus_client, tomlkit, urllib3"
     names += ", ssl, ctypes, lzma, bz2, zoneinfo, compression.zstd, _uuid, pyexpat, _decimal"
     program = f"import {names}, nacl.secret; from cryptography.hazmat.bindings import _rust; print(google_crc32c.implementation)"
     done = subprocess.run(["chroot", root, "/usr/bin/python3.15", "-I", "-c", program], capture_output=True, text=True)
