@@ -181,7 +181,8 @@ def _histogram(name: str, meaning: str, series: Iterable[tuple[Labels, Durations
     for labels, durations in series:
         for bound, count in zip((*durations.bounds, math.inf), itertools.accumulate(durations.counts), strict=True):
             # etcd writes le="1", which Prometheus 2 distinguishes from le="1.0".
-            family.add_sample(f"{name}_bucket", {**labels, "le": floatToGoString(bound).removesuffix(".0")}, count)
+            le = floatToGoString(bound).removesuffix(".0")  # type: ignore[no-untyped-call]
+            family.add_sample(f"{name}_bucket", {**labels, "le": le}, count)
         family.add_sample(f"{name}_sum", dict(labels), durations.total)
         family.add_sample(f"{name}_count", dict(labels), sum(durations.counts))
     return family
