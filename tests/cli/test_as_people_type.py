@@ -100,16 +100,38 @@ def secured() -> Iterator[Etcd]:
 
 SAVED = {
     "with a byte-order mark": lambda text: b"\xef\xbb\xbf" + text.encode(),
+    "with CRLF": lambda text: text.replace("\n", "\r\n").encode(),
+}
+MANGLED = {
     "indented": lambda text: textwrap.indent(text, "  ").encode(),
     "with empty lines": lambda text: text.replace("\n", "\n\n").encode(),
+    "as UTF-16": lambda text: text.encode("utf-16"),
 }
+
+
+@pytest.mark.parametrize("option", ["cacert", "cert", "key"])
+@pytest.mark.parametrize("form", MANGLED)
+def test_a_mangled_pem_file_is_named_with_the_cause(
+    secured: Etcd, form: str, option: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    mine = secured.certificates
+    assert mine is not None
+    files = {"cacert": Path(mine.authority), "cert": Path(mine.certificate), "key": Path(mine.key)}
+    text = files[option].read_text()
+    files[option] = tmp_path / "mangled"
+    files[option].write_bytes(MANGLED[form](text))
+    options = [f"--{name}={path}" for name, path in files.items()]
+    assert run(["keys", "live", f"--endpoints={secured.endpoint}", *options], {}) != 0
+    error = " ".join(capsys.readouterr().err.split())
+    assert "mangled` cannot be used" in error
+    assert "(ASCII or UTF-8), without indentation, empty lines" in error
+    assert text.splitlines()[1] not in error
 
 
 @pytest.mark.parametrize("form", SAVED)
 def test_certificates_work_as_they_were_saved(
     secured: Etcd, form: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Go accepts more forms of PEM than OpenSSL, such as a byte-order mark."""
     mine, saved = secured.certificates, {}
     assert mine is not None
     for name, path in (("cacert", mine.authority), ("cert", mine.certificate), ("key", mine.key)):

@@ -133,8 +133,7 @@ def issued_by(files: Files, key: CertificatePublicKeyTypes) -> bytes:
 SPELLINGS: dict[str, Callable[[bytes], bytes]] = {
     "text around it": lambda pem: b"Bag Attributes\n  friendlyName: etcd\n" + pem + b"end\n",
     "byte-order mark": lambda pem: b"\xef\xbb\xbf" + pem,
-    "indented": lambda pem: b"".join(b"    " + line for line in pem.splitlines(keepends=True)),
-    "blank lines": lambda pem: pem.replace(b"\n", b"\n\n"),
+    "a comment in Latin-1": lambda pem: b"M\xfcller\n" + pem,
     "windows": lambda pem: pem.replace(b"\n", b"\r\n"),
     "no last newline": bytes.strip,
 }

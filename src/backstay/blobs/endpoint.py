@@ -8,8 +8,8 @@ from urllib.parse import urlsplit
 
 from backstay import errors
 from backstay.https.loopback import is_loopback
-from backstay.https.pem import tidy_pem
 from backstay.runtime.small_files import read_small
+lazy from backstay.https.tls import PEM_RULE, client_context, pem_text
 
 _SWITCH = {"yes": True, "no": False, "true": True, "false": False}
 
@@ -60,18 +60,20 @@ def authority_of(parameters: Mapping[str, str], environment: Mapping[str, str], 
         return b""
     what = "`ca` in the location" if parameters.get("ca") else variables[0]
     try:
-        content = tidy_pem(read_small(path))
+        content = pem_text(read_small(path))
     except OSError as problem:
         raise unreadable(what, path, problem) from problem
-    if b"-----BEGIN CERTIFICATE-----" not in content:
-        why = "the file has no certificate in PEM (`-----BEGIN CERTIFICATE-----`)"
+    try:
+        client_context(authority_pem=content or "empty")  # an empty text would select the CAs of the machine
+    except (OSError, ValueError) as problem:
+        why = f"the file has no certificate in PEM (`-----BEGIN CERTIFICATE-----`) that TLS can read; {PEM_RULE}"
         raise errors.StorageDenied(
             f"cannot use `{path}`, the file that {what} names",
             where=path,
             why=why,
             next_step=f"correct {what}: the file must have the certificate of the CA in PEM format",
-        )
-    return content
+        ) from problem
+    return content.encode()
 
 
 def invalid(why: str, next_step: str = "") -> errors.BackstayError:

@@ -3,6 +3,9 @@
 import ssl
 from enum import Enum, auto
 
+PEM_RULE = "a PEM file must be plain text (ASCII or UTF-8), without indentation, empty lines or missing parts"
+"""The explanation for a file that OpenSSL rejects. OpenSSL's own messages, such as "PEM lib", do not give the cause."""
+
 
 class Trust(Enum):
     """Which server certificates a client accepts if it is not given a CA."""
@@ -13,6 +16,11 @@ class Trust(Enum):
     """None, until the caller loads CAs into the context."""
     ANY = auto()
     """All of them, without verification. A given CA is ignored."""
+
+
+def pem_text(content: bytes) -> str:
+    """Decode a PEM file. Bytes outside ASCII can only be a byte-order mark or part of a comment, and `ssl` rejects them."""
+    return content.decode("ascii", "ignore")
 
 
 def client_context(authority: str = "", authority_pem: str = "", *, trust: Trust = Trust.SYSTEM) -> ssl.SSLContext:

@@ -147,7 +147,7 @@ class S3BlobStore(ObjectBlobStore):
             options.credentials,
             self.location,
             path_style=options.path_style,
-            authority=options.authority.decode("ascii", "ignore"),
+            authority=options.authority.decode(),
             proxies=options.proxies,
         )
         self._locks = ObjectLocks(self._requests, options.lock_mode)

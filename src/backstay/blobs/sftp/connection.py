@@ -19,7 +19,7 @@ from asyncssh.constants import OPEN_CONNECT_FAILED
 from backstay import errors
 from backstay.blobs.interface import CHUNK_BYTES, not_found
 from backstay.errors.suggest import ROUTINE, suggest
-from backstay.https.pem import tidy_pem
+from backstay.https.tls import PEM_RULE, pem_text
 from backstay.runtime import file_status
 from backstay.runtime.small_files import read_small
 from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
@@ -245,7 +245,7 @@ class SftpConnection:
         keys = []
         for path in self.options.keys:
             try:
-                keys.append(asyncssh.import_private_key(tidy_pem(read_small(path)), self.options.passphrase or None))
+                keys.append(asyncssh.import_private_key(pem_text(read_small(path)), self.options.passphrase or None))
             except (OSError, asyncssh.KeyImportError, asyncssh.KeyEncryptionError) as problem:
                 if "passphrase" in str(problem).lower():
                     self._locked = str(path)
@@ -253,7 +253,7 @@ class SftpConnection:
                     raise errors.StorageDenied(
                         "cannot use the SSH key",
                         where=str(path),
-                        why=str(problem),
+                        why=str(problem) if self._locked or isinstance(problem, OSError) else f"{problem}; {PEM_RULE}",
                         next_step="correct the path in BACKSTAY_SFTP_KEY; "
                         "if the key has a passphrase, set BACKSTAY_SFTP_KEY_PASSPHRASE",
                     ) from problem

@@ -1,6 +1,6 @@
 """Makes the TLS context of a connection from the user's certificate and key files.
 
-This module accepts the same keys and the same irregular files as Go's TLS. The files are checked in detail only after a failure,
+This module accepts the same keys as Go's TLS. The files are checked in detail only after a failure,
 to find out which file is bad.
 """
 
@@ -18,8 +18,7 @@ lazy from cryptography.hazmat.primitives import serialization
 from backstay import errors
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.credential_files import unreadable
-from backstay.https.pem import Block, blocks_of, tidy_pem
-from backstay.https.tls import Trust, client_context
+from backstay.https.tls import PEM_RULE, Trust, client_context, pem_text
 from backstay.runtime.clock import Clock
 
 SIZE_LIMIT_BYTES = 4 << 20
@@ -48,7 +47,7 @@ def context_of(credentials: Credentials, clock: Clock, protocol: str = "h2") -> 
         context = client_context(trust=Trust.ANY)
     elif credentials.cacert:
         context = client_context(trust=Trust.NONE)
-        _trust(context, credentials.cacert)
+        _trust(context, credentials.cacert, "--cacert")
     else:
         context = client_context()
     context.set_ciphers(_CIPHERS)
@@ -58,39 +57,34 @@ def context_of(credentials: Credentials, clock: Clock, protocol: str = "h2") -> 
             _identify(context, credentials)
         except (OSError, ValueError) as problem:  # `ssl.SSLError` is an `OSError`
             check(credentials, clock)
-            raise _invalid(credentials.key, f"TLS cannot use it ({_first_line(problem)})") from problem
+            _trust(
+                client_context(trust=Trust.NONE), credentials.cert, "--cert"
+            )  # fails if the certificate is the cause
+            raise _invalid(credentials.key, f"TLS cannot use it ({_first_line(problem)}); {PEM_RULE}") from problem
     return context
 
 
-def _trust(context: ssl.SSLContext, path: str) -> None:
-    """Trust the readable certificates of a file."""
-    content = _read(path, "--cacert")
-    for block in blocks_of(content):
-        if block.label == "CERTIFICATE":
-            try:
-                context.load_verify_locations(cadata=block.der)
-            except ssl.SSLError:
-                continue
-    if not context.cert_store_stats()["x509"]:
+def _trust(context: ssl.SSLContext, path: str, flag: str) -> None:
+    """Trust the certificates in a file."""
+    content = _read(path, flag)
+    try:
+        context.load_verify_locations(cadata=pem_text(content))
+    except (ssl.SSLError, ValueError) as problem:
         _certificates(path, content)
-        raise _invalid(path, "it contains no certificate that TLS can use")
+        raise _invalid(path, f"TLS cannot read its certificates; {PEM_RULE}") from problem
 
 
 def _identify(context: ssl.SSLContext, credentials: Credentials) -> None:
     """Load the client certificate and its key. Raises `OSError` or `ValueError`."""
-    chain = [block for block in blocks_of(_read(credentials.cert, "--cert")) if block.label == "CERTIFICATE"]
-    keys = [block for block in blocks_of(_read(credentials.key, "--key")) if block.is_key]
-    if not chain or not keys:
-        raise ValueError("a certificate or a private key in PEM format is missing")
-    with _as_file(chain) as chain_path, _as_file(keys[:1]) as key_path:
-        context.load_cert_chain(chain_path, key_path, password=_no_passphrase)
+    with _as_file(_read(credentials.cert, "--cert")) as chain, _as_file(_read(credentials.key, "--key")) as key:
+        context.load_cert_chain(chain, key, password=_no_passphrase)
 
 
 @contextmanager
-def _as_file(blocks: list[Block]) -> Iterator[str]:
-    """Write the blocks to a pipe, and yield its path for OpenSSL. A temporary file would put the private key on a disk."""
+def _as_file(content: bytes) -> Iterator[str]:
+    """Write `content` to a pipe, and yield its path for OpenSSL. A temporary file would put the private key on a disk."""
     reader, writer = os.pipe()
-    writing = threading.Thread(target=_write, args=(writer, b"".join(block.text() for block in blocks)), daemon=True)
+    writing = threading.Thread(target=_write, args=(writer, content), daemon=True)
     writing.start()
     try:
         yield f"/dev/fd/{reader}"
@@ -127,7 +121,7 @@ def _read(path: str, flag: str) -> bytes:
         raise _invalid(path, "the file is too large for a certificate or key")
     if not content.strip():
         raise _invalid(path, "the file is empty")
-    return tidy_pem(content)
+    return content
 
 
 def _invalid(path: str, why: str) -> errors.BackstayError:
@@ -145,9 +139,9 @@ def _expired(path: str, when: datetime, next_step: str) -> errors.BackstayError:
 
 def _certificates(path: str, content: bytes) -> list[x509.Certificate]:
     try:
-        return x509.load_pem_x509_certificates(_readable(content, "CERTIFICATE"))
+        return x509.load_pem_x509_certificates(content)
     except ValueError as problem:
-        raise _invalid(path, f"it contains no PEM certificate ({_first_line(problem)})") from problem
+        raise _invalid(path, f"it contains no PEM certificate ({_first_line(problem)}); {PEM_RULE}") from problem
 
 
 def _check_dates(path: str, certificate: x509.Certificate, now: datetime) -> None:
@@ -160,21 +154,18 @@ def _check_dates(path: str, certificate: x509.Certificate, now: datetime) -> Non
 
 def _check_key(credentials: Credentials, leaf: x509.Certificate, content: bytes) -> None:
     try:
-        key = serialization.load_pem_private_key(_readable(content, "PRIVATE KEY"), password=None)
+        key = serialization.load_pem_private_key(content, password=None)
     except TypeError as problem:
         raise _invalid(
             credentials.key, "the key is encrypted with a passphrase, which etcd's tools cannot use"
         ) from problem
     except (ValueError, UnsupportedAlgorithm) as problem:
-        raise _invalid(credentials.key, f"it contains no PEM private key ({_first_line(problem)})") from problem
+        raise _invalid(
+            credentials.key, f"it contains no PEM private key ({_first_line(problem)}); {PEM_RULE}"
+        ) from problem
     encoding, form = serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
     if key.public_key().public_bytes(encoding, form) != leaf.public_key().public_bytes(encoding, form):
         raise _invalid(credentials.key, f"it is not the key of the certificate `{credentials.cert}`")
-
-
-def _readable(content: bytes, label: str) -> bytes:
-    """The PEM blocks whose label ends with `label`, with lines of 64 characters; the whole content if there are none."""
-    return b"".join(block.text() for block in blocks_of(content) if block.label.endswith(label)) or content
 
 
 def _first_line(problem: Exception) -> str:

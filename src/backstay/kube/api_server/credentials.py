@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from backstay import errors
-from backstay.https.tls import Trust, client_context
+from backstay.https.tls import PEM_RULE, Trust, client_context
 from backstay.kube.api_server.kubeconfig import Access, Plugin
 from backstay.runtime.memory import create_in_memory
 from backstay.runtime.small_files import read_small
@@ -88,7 +88,7 @@ def _tls(access: Access, certificate: str, key: str) -> ssl.SSLContext:
             "a certificate or key of the kubeconfig cannot be used",
             where=f"context {access.context}",
             why=str(problem),
-            next_step="correct the certificates and the key of this context in the kubeconfig",
+            next_step=f"correct the certificates and the key of this context in the kubeconfig: {PEM_RULE}",
         ) from problem
     return context
 

@@ -18,6 +18,7 @@ from urllib.parse import urlsplit
 from backstay import errors
 from backstay.formats.go_yaml import load_yaml
 from backstay.https.proxies import named_proxy
+from backstay.https.tls import pem_text
 from backstay.kube.safe_access import text
 from backstay.runtime import file_status, machine
 from backstay.runtime.small_files import read_small
@@ -219,10 +220,10 @@ def _pem(entry: Mapping[str, Any], name: str) -> str:
     """The PEM text in the field `NAME-data`, or else in the file whose path is in the field `NAME`."""
     if inline := entry.get(f"{name}-data"):
         try:
-            return base64.b64decode("".join(str(inline).split()), validate=True).decode()
+            return pem_text(base64.b64decode("".join(str(inline).split()), validate=True))
         except (binascii.Error, ValueError) as problem:
             raise ValueError(f"`{name}-data` is not a PEM file in base64") from problem
-    return read_small(str(entry[name])).decode() if entry.get(name) else ""
+    return pem_text(read_small(str(entry[name]))) if entry.get(name) else ""
 
 
 def _plugin(entry: object, server: str, authority: str, cluster: Mapping[str, Any]) -> Plugin | None:
