@@ -87,9 +87,16 @@ def test_no_arguments_and_a_full_disk_give_no_traceback() -> None:
     assert not wants_json(OSError("No space left on device"), [], {})
 
 
-def test_variables_are_read_as_docker_and_windows_write_them(user: UserSession) -> None:
-    for written in ('"{}/operator.key"', "{}/operator.key\r", "~/operator.key"):
-        user.type("restore", "./near", "--to", f"{len(written)}.db", BACKSTAY_IDENTITY=written.format(user.root))
+def test_a_malformed_variable_is_named_instead_of_selecting_another_path(user: UserSession) -> None:
+    for written, cause in (('"{}/state"', "quotation marks"), ("{}/state\r", "line break"), ("~/state", "`~`")):
+        error = user.type("list", "./near", status=2, BACKSTAY_STATE_DIR=written.format(user.root))[1]
+        assert "BACKSTAY_STATE_DIR" in error
+        assert cause in error.splitlines()[0]
+
+
+def test_a_key_in_a_variable_may_end_with_a_line_break(user: UserSession) -> None:
+    key = (user.root / "operator.key").read_text().replace("\n", "\r\n")
+    user.type("restore", "./near", "--to", "restored.db", BACKSTAY_IDENTITY=key)
 
 
 @pytest.fixture(scope="module")

@@ -28,9 +28,9 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 from backstay import errors
 from backstay.blobs.endpoint import authority_of, invalid, is_plain_http, switch
 from backstay.blobs.interface import BlobStore, check_name
-from backstay.https.credential_variables import tidied
 from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
+from backstay.runtime.variables import require_plain_values
 from backstay.telemetry.redaction import register_variables
 lazy from backstay.blobs.hints import (
     missing_driver,
@@ -59,6 +59,7 @@ _PARAMETERS = {
 }
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://")
 _IN_A_SCRIPT = "(in a script, check that all variables are set)"
+_VARIABLE_PREFIXES = {"s3": ("AWS_",), "az": ("AZURE_",), "gs": ("GOOGLE_", "CLOUDSDK_"), "sftp": ("BACKSTAY_SFTP_",)}
 _CONTAINERS = {"s3": "bucket", "az": "container", "gs": "bucket"}
 
 
@@ -167,7 +168,8 @@ def open_store(location: str | Location, environment: Mapping[str, str]) -> Blob
     drivers: Mapping[str, Callable[[Location, Mapping[str, str]], ObjectBlobStore | SftpStore]]
     drivers = {"s3": _open_s3, "az": _open_azure, "gs": _open_gcs, "sftp": _open_sftp}
     register_variables(environment)  # they may come from a file
-    store = drivers[where.scheme](where, tidied(environment))
+    require_plain_values(environment, _VARIABLE_PREFIXES[where.scheme], errors.StorageDenied)
+    store = drivers[where.scheme](where, environment)
     store.has_foreign_names = where.has_foreign_names
     return store
 
@@ -251,7 +253,7 @@ def create_sftp_directory(where: Location, environment: Mapping[str, str]) -> bo
     """Create the directory at `where`, but never its parent. Returns False if it exists. Raises the errors of storages."""
 
     def connect(*, creates: bool) -> None:
-        with closing(_open_sftp(where, tidied(environment), creates=creates)) as store:
+        with closing(_open_sftp(where, environment, creates=creates)) as store:
             store.list("nothing/")
 
     try:

@@ -13,12 +13,13 @@ import click
 lazy from click.shell_completion import shell_complete
 
 import backstay
+from backstay import errors
 from backstay.cli import command_groups, command_table, error_handler, exit_codes, overview
-from backstay.cli.environment import tidy
 from backstay.cli.invocation import Invocation
 from backstay.cli.options import shared as options
 from backstay.cli.output.reporter import for_terminal
 from backstay.errors import ExitStatus, KeyNotFound, ObjectNotFound
+from backstay.runtime.variables import require_plain_values
 lazy from backstay.cli.hints import remarks
 lazy from backstay.cli.remote_session import serve_session
 lazy from backstay.remote.statefulset.lifetime import await_session
@@ -73,7 +74,7 @@ def run(
     root: command_groups.LazyGroup | None = None,
 ) -> int:
     """Run one command line and return its exit status. Never raises an exception."""
-    environment = tidy(os.environ if environment is None else environment)
+    environment = os.environ if environment is None else environment
     root = build_root() if root is None else root
     invocation = Invocation(environment)
     status = _run(root, arguments, invocation)
@@ -92,6 +93,7 @@ def _run(root: command_groups.LazyGroup, arguments: Sequence[str], invocation: I
         if list(arguments) == ["--remote-session"]:
             serve_session(invocation)
             return 0
+        require_plain_values(environment, ("BACKSTAY_",), errors.Usage)
         status = _invoke(root, list(arguments), invocation)
         # Flush here, because an error in the flush at the interpreter's exit could not change the exit status.
         sys.stdout.flush()

@@ -16,7 +16,6 @@ from functools import cached_property
 from threading import Lock
 from urllib.parse import urlsplit
 
-from backstay.https.credential_variables import tidied
 from backstay.https.loopback import is_loopback
 from backstay.runtime.child_processes import python_command, python_environment
 from backstay.runtime.clock import Clock
@@ -70,7 +69,7 @@ class AwsCredentials:
     """The credentials for `environment`. The first call looks them up. Thread-safe."""
 
     def __init__(self, environment: Mapping[str, str], clock: Clock, *, region: str = "") -> None:
-        self._environment = environment = tidied(environment)
+        self._environment = environment
         self._clock = clock
         self._region = region or environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION", "")
         self._lock = Lock()
@@ -119,7 +118,8 @@ class AwsCredentials:
         """A profile counts only together with its credentials: the key in the environment may be for another server."""
         variables = self._variables()
         usual = os.path.join(variables.get("HOME") or os.path.expanduser("~"), ".aws")
-        if any(os.path.isfile(variables.get(name, os.path.join(usual, file))) for name, file in _FILES.items()):
+        paths = (variables.get(name, os.path.join(usual, file)) for name, file in _FILES.items())
+        if any(os.path.isfile(os.path.expanduser(path)) for path in paths):
             with suppress(NoCredentials):  # the first request reports it
                 return self.current()
         return None

@@ -15,9 +15,9 @@ lazy import shutil
 lazy from urllib.parse import quote
 
 from backstay import errors
+from backstay.backups.deploy.environment import OWN_VARIABLE
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import known, known_subjects
-from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.resolve.forwarding import report_forwarding
 from backstay.resolve.host_root import host_root
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with

@@ -94,14 +94,41 @@ def test_a_connection_that_fails_names_the_proxy_the_region_or_the_firewall(debu
     assert helps in error.next_step
 
 
-def test_a_key_with_a_line_break_or_quotation_marks_opens_the_bucket() -> None:
-    """As `echo KEY | base64` in a Secret and `docker run --env-file` leave it."""
+@pytest.mark.parametrize(
+    ("location", "name"),
+    [
+        ("s3://bucket", "AWS_SECRET_ACCESS_KEY"),
+        ("az://box", "AZURE_STORAGE_KEY"),
+        ("gs://bucket", "GOOGLE_OAUTH_ACCESS_TOKEN"),
+    ],
+)
+@pytest.mark.parametrize(
+    ("value", "cause"),
+    [
+        ("sesame\n", "ends with a line break"),
+        ("sesame\r", "ends with a line break"),
+        ("sesame ", "begins or ends with white space"),
+        ('"sesame"', "is enclosed in quotation marks"),
+        ("\ufeffsesame", "begins with a byte-order mark"),
+    ],
+)
+def test_a_malformed_variable_is_named_without_its_value(location: str, name: str, value: str, cause: str) -> None:
+    """`echo KEY | base64` and `docker run --env-file` produce such values."""
+    with pytest.raises(errors.StorageDenied, match=f"{name} {cause}") as failure:
+        open_store(location, {name: value})
+    assert "sesame" not in f"{failure.value} {failure.value.next_step}"
+
+
+def test_a_variable_of_another_cloud_is_not_checked() -> None:
     with S3StandIn() as server:
-        keys = {"AWS_ACCESS_KEY_ID": "key\n", "AWS_SECRET_ACCESS_KEY": '"secret"\r\n', "AWS_REGION": "eu-1\n"}
-        store = open_store(server.location(), keys)
+        store = open_store(
+            server.location(), {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b", "AZURE_X": "c\n"}
+        )
         store.put("name", b"content")
         assert read_all(store, "name", limit_bytes=100) == b"content"
-    assert "Credential=key/" in server.asked[0][2]["authorization"]
+
+
+def test_an_access_key_outside_ascii_is_rejected() -> None:
     with pytest.raises(BackstayError, match="AWS_ACCESS_KEY_ID is invalid"):
         open_store("s3://bucket", {"AWS_ACCESS_KEY_ID": "k\u00e9y", "AWS_SECRET_ACCESS_KEY": "secret"})
 

@@ -7,9 +7,10 @@ import os
 from collections.abc import Mapping
 
 from backstay.backups.deploy.deployment import Deployment
-from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 
+OWN_VARIABLE = "_FOR_"
+"""Separates the name of a storage variable from the name of the one repository that it applies to."""
 _OF_STORAGES = {
     "s3": ("AWS_",),
     "az": ("AZURE_",),

@@ -17,6 +17,7 @@ from backstay.https.aws_client import AwsClient, AwsResponse
 from backstay.https.aws_credentials import AwsCredentials, NoCredentials
 from backstay.https.request import NoAnswer, exchange
 from backstay.runtime.clock import Clock
+from backstay.runtime.variables import require_plain_values
 
 _ATTEMPTS = 5
 _ARN = re.compile(r"arn:(aws|aws-cn|aws-us-gov|aws-eusc):kms:([a-z0-9-]+):[0-9]{12}:(key|alias)/[A-Za-z0-9/_-]+")
@@ -67,6 +68,7 @@ class AwsKms:
 
     @cached_property
     def _client(self) -> AwsClient:
+        require_plain_values(self._environment, ("AWS_",), errors.KeyServiceDenied)
         credentials = self._credentials
         endpoint = credentials.endpoint("kms")
         return AwsClient(

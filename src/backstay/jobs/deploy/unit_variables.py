@@ -12,12 +12,11 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.deploy.deployment import deployment_name
-from backstay.backups.deploy.environment import TEMPORARY, environment_file, storage_variables
+from backstay.backups.deploy.environment import OWN_VARIABLE, TEMPORARY, environment_file, storage_variables
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.git_trees import working_tree_of
 from backstay.durable.state_directory import StateDirectory
 from backstay.host.discovery import systemd_syntax
-from backstay.https.credential_variables import OWN_VARIABLE
 from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 from backstay.resolve.saved_credentials import CREDENTIALS, merge_variables, without_saved_own
 from backstay.resolve.secret_directory import prepare_secret_directory

@@ -1,0 +1,40 @@
+"""Rejects an environment variable whose value contains characters from the file or command that set it.
+
+`docker run --env-file` keeps quotation marks, Windows adds a carriage return, and `echo KEY | base64` puts a line break into a
+Kubernetes Secret. Such a value would otherwise select the wrong directory, or fail as an invalid signature.
+"""
+
+import re
+from collections.abc import Mapping
+
+from backstay import errors
+
+_FREE_FORM_NAME = r"BACKSTAY_\w*(?:PASSWORD|PASSPHRASE|USER)"
+_DOCUMENT = r"(?i)(?:SECRET|SIGNING)-KEY-|AGE-PLUGIN-|PRIVATE KEY|^\s*\{"
+"""Matches the content of a key file, which has its own parser."""
+_MISTAKES = (
+    (r"^\ufeff", "begins with a byte-order mark"),
+    (r"[\r\n]\Z", "ends with a line break"),
+    (r"^\s|\s\Z", "begins or ends with white space"),
+    (r"""^(["']).*\1\Z""", "is enclosed in quotation marks"),
+)
+
+
+def require_plain_values(
+    environment: Mapping[str, str], prefixes: tuple[str, ...], error: type[errors.BackstayError]
+) -> None:
+    """Raise `error` for the first malformed variable whose name has one of `prefixes`. The error never contains the value."""
+    for name, value in environment.items():
+        if name.startswith(prefixes) and (mistake := _mistake_in(name, value)):
+            raise error(
+                f"the value of {name} {mistake}",
+                next_step=f"correct {name}; `docker run --env-file` keeps quotation marks, and `echo` without -n adds a line "
+                "break",
+            )
+
+
+def _mistake_in(name: str, value: str) -> str:
+    if name.startswith("BACKSTAY_") and value.startswith("~/") and not re.match(_FREE_FORM_NAME, name):
+        return "begins with `~`, which only a shell expands"
+    mistake = next((text for pattern, text in _MISTAKES if re.search(pattern, value)), "")
+    return "" if not mistake or re.match(_FREE_FORM_NAME, name) or re.search(_DOCUMENT, value) else mistake
