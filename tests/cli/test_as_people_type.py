@@ -131,7 +131,7 @@ def test_a_mangled_pem_file_is_named_with_the_cause(
     assert run(["keys", "live", f"--endpoints={secured.endpoint}", *options], {}) != 0
     error = " ".join(capsys.readouterr().err.split())
     assert "mangled` cannot be used" in error
-    assert "(ASCII or UTF-8), without indentation, empty lines" in error
+    assert "ASCII or UTF-8 without indentation or empty lines" in error
     assert text.splitlines()[1] not in error
 
 

@@ -52,6 +52,10 @@ if __name__ == "__main__":
         answer = find_credentials()
     except botocore.exceptions.MissingDependencyException:  # its own text advises pip, which cannot add to backstay
         answer = {"error": _NEEDS_AWS}
+    except botocore.exceptions.ConfigParseError as problem:
+        answer = {
+            "error": f"{problem}. It must be an INI file with unique [sections], in UTF-8 without a byte-order mark"
+        }
     except Exception as problem:  # botocore also passes on the errors of files, of JSON and of helper programs
         answer = {"error": " ".join(str(problem).split())[:500] or type(problem).__name__}
     json.dump(answer, sys.stdout)

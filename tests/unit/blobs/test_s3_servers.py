@@ -349,6 +349,7 @@ def test_a_key_that_was_saved_by_aws_configure_is_found_and_a_mistake_in_its_fil
     for text, profile, said in (
         (f"[default]\r\n{keys}", "", ""),
         (f"[other]\n{keys}", "other", ""),
+        (f"\ufeff[default]\n{keys}", "", "without a byte-order mark"),
         (keys, "", f"Unable to parse config file: {file}"),
         (f"[other]\n{keys}", "third", "(third) could not be found"),
     ):

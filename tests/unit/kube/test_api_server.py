@@ -194,3 +194,15 @@ def test_a_certificate_for_another_name_needs_a_setting(setting: str, tmp_path: 
         else:
             with pytest.raises(BackstayError, match="mismatch"):
                 api.get("/version")
+
+
+def test_a_ca_file_may_have_a_byte_order_mark_and_a_comment_but_must_not_be_empty(tmp_path: Path) -> None:
+    authority = tmp_path / "ca.crt"
+    authority.write_text(f"# Müller\n{AUTHORITY.cert_pem.bytes().decode()}", encoding="utf-8-sig", newline="\r\n")
+    with serving(ok, context_for("127.0.0.1")) as port:
+        file = kubeconfig(tmp_path / "config", port, {"certificate-authority": "ca.crt"})
+        with opened(file) as api:
+            assert api.get("/version") is not None
+    authority.write_text("")
+    with pytest.raises(BackstayError, match=r"ca\.crt is empty"):
+        opened(file)

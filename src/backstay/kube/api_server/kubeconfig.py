@@ -223,7 +223,12 @@ def _pem(entry: Mapping[str, Any], name: str) -> str:
             return pem_text(base64.b64decode("".join(str(inline).split()), validate=True))
         except (binascii.Error, ValueError) as problem:
             raise ValueError(f"`{name}-data` is not a PEM file in base64") from problem
-    return pem_text(read_small(str(entry[name]))) if entry.get(name) else ""
+    if not entry.get(name):
+        return ""
+    content = pem_text(read_small(str(entry[name])))
+    if not content.strip():  # an empty CA would select the CAs of the machine
+        raise ValueError(f"the `{name}` file {entry[name]} is empty")
+    return content
 
 
 def _plugin(entry: object, server: str, authority: str, cluster: Mapping[str, Any]) -> Plugin | None:
