@@ -1,7 +1,6 @@
 """`backstay explain`: every code is explained, and the table of finding modules is complete."""
 
 import json
-import re
 from pathlib import Path
 
 import pytest
@@ -9,7 +8,6 @@ import pytest
 from backstay import errors
 from backstay.cli.app import run
 from backstay.cli.commands.explain.command import explanations
-from backstay.cli.commands.explain.finding_modules import FINDING_MODULES
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 
@@ -44,13 +42,3 @@ def test_all_codes(capsys: pytest.CaptureFixture[str]) -> None:
 def test_an_unknown_code(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["explain", "trailer-mismtach"], {}) == 2
     assert "did you mean 'trailer-mismatch'?" in capsys.readouterr().err
-
-
-def test_every_module_that_declares_findings_is_listed() -> None:
-    declaring = {
-        ".".join(path.relative_to(SOURCE).with_suffix("").parts)
-        for path in SOURCE.rglob("*.py")
-        if "errors" not in path.relative_to(SOURCE).parts
-        and re.search(r"\b(?:findings\.)?declare\(\n?\s*\"", path.read_text(encoding="utf-8"))
-    }
-    assert declaring == set(FINDING_MODULES)

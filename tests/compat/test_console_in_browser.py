@@ -17,8 +17,8 @@ import pytest
 
 from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.status import CopyStatus, judge
-from backstay.backups.agent.status_findings import RPO_BREACHED
 from backstay.console import server
+from backstay.findings.backups import RPO_BREACHED
 from backstay.policy.three_two_one import CopyStorage
 from tests.support.backups.copy_states import sample_state
 from tests.support.backups.past_cluster import past_cluster

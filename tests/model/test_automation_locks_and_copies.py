@@ -11,8 +11,8 @@ from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.maintainer import maintain
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import Agent, AgentReport
-from backstay.backups.retention.object_lock import NOT_LOCKED
 from backstay.errors import ExitStatus
+from backstay.findings.repositories import NOT_LOCKED
 from backstay.policy.retention.periods import Period
 from backstay.policy.tiers import Tier, retention_of
 from backstay.repository.lineage.catalogue import read_catalogue

@@ -13,71 +13,19 @@ from datetime import timedelta
 
 from backstay import errors
 from backstay.blobs.interface import Answer, BlobStore, Features, lifecycle_of
-from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.errors.findings import Finding, Severity
+from backstay.findings.repositories import (
+    STORE_CLOCK_DIFFERS,
+    STORE_EXPIRES_OBJECTS,
+    STORE_KEEPS_OBJECTS,
+    STORE_KEEPS_VERSIONS,
+    STORE_LISTS_LATE,
+    STORE_LOCK_FORGOTTEN,
+    STORE_OVERWRITES,
+    STORE_READS_WRONG,
+    STORE_RETAINS_OBJECTS,
+)
 from backstay.runtime.clock import Clock
-
-STORE_OVERWRITES = declare(
-    "store-overwrites",
-    Severity.ERROR,
-    "The storage may overwrite an existing object, even if backstay tells it not to.",
-    "let only one host write backups to this storage, or use a storage that supports `If-None-Match: *`",
-)
-STORE_READS_WRONG = declare(
-    "store-reads-wrong",
-    Severity.ERROR,
-    "The storage returned different bytes from those that backstay had written.",
-    "do not keep backups in this storage",
-)
-STORE_LISTS_LATE = declare(
-    "store-lists-late",
-    Severity.WARNING,
-    "The storage's list of objects lags behind: a new object is not listed yet, or a deleted object is still listed.",
-    "after each backup or deletion, wait some minutes before you rely on a list of the backups in this storage",
-)
-STORE_KEEPS_OBJECTS = declare(
-    "store-keeps-objects",
-    Severity.NOTE,
-    "These credentials cannot delete objects. So the small object that backstay wrote to test the storage stays there, and "
-    "old backups must be deleted with other credentials.",
-    "if this limit is a mistake, allow the credentials to delete objects. If the limit is meant to protect the backups, also turn "
-    "on versioning or object lock: otherwise a thief of the credentials may still overwrite the backups",
-)
-STORE_CLOCK_DIFFERS = declare(
-    "store-clock-differs",
-    Severity.WARNING,
-    "The clock of the storage and the clock of this host are more than a minute apart.",
-    "synchronize both clocks with NTP: Amazon S3 refuses backstay's requests if the clocks differ by more than 15 minutes",
-)
-
-STORE_LOCK_FORGOTTEN = declare(
-    "store-lock-forgotten",
-    Severity.WARNING,
-    "In a test, backstay locked an object against deletion. The storage accepted the lock, but then allowed "
-    "backstay to delete the object.",
-    "do not rely on locks of this storage to protect backups from deletion",
-)
-STORE_RETAINS_OBJECTS = declare(
-    "store-retains-objects",
-    Severity.NOTE,
-    "The storage locks every new object (default retention). So the small object that backstay wrote to test the storage stays "
-    "there, and an expired backup stays until its lock has ended.",
-    "nothing to do",
-)
-STORE_EXPIRES_OBJECTS = declare(
-    "store-expires-objects",
-    Severity.WARNING,
-    "A lifecycle rule of the bucket deletes or archives objects by their age. New backups need old objects, so the rule will "
-    "damage the repository.",
-    "remove the rule, or limit it to another prefix: backstay deletes expired backups itself",
-    Route(Alert.PROMISES),
-)
-STORE_KEEPS_VERSIONS = declare(
-    "store-keeps-versions",
-    Severity.WARNING,
-    "The bucket keeps versions, so a deleted backup takes space until a lifecycle rule removes it. If backstay cannot read the "
-    "bucket's rules, this finding is only a note.",
-    "add a lifecycle rule that removes noncurrent versions and expired delete markers",
-)
 
 CLOCK_TOLERANCE_SECONDS = 60.0
 LOCK_SECONDS = 2

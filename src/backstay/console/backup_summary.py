@@ -9,7 +9,11 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.agent.status_findings import (
+from backstay.backups.agent.status_summary import retirement_text, summary
+from backstay.console.backup_list import Backup
+from backstay.console.text_format import moment, span
+from backstay.findings.backup_contents import BACKUP_DIVERGED, BACKUP_INCOMPLETE, BACKUP_UNREADABLE, SNAPSHOT_STALE
+from backstay.findings.backups import (
     ATTEMPT_FAILED,
     BACKUP_IN_FUTURE,
     COPY_TAMPERED,
@@ -18,12 +22,7 @@ from backstay.backups.agent.status_findings import (
     RPO_BREACHED,
     VERIFICATION_FAILED,
 )
-from backstay.backups.agent.status_summary import retirement_text, summary
-from backstay.backups.assessment.findings import BACKUP_DIVERGED, BACKUP_INCOMPLETE, BACKUP_UNREADABLE
-from backstay.console.backup_list import Backup
-from backstay.console.text_format import moment, span
 from backstay.repository.notes.verification_results import rank
-from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 
 _NIGHT = timedelta(hours=6)
 """A night begins this long before midnight and ends this long after it, in UTC."""

@@ -26,7 +26,6 @@ from backstay.backups.agent.own_maintenance import expecting_drills, is_due, mai
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
 from backstay.backups.agent.stalled_archives import stalled_archives
-from backstay.backups.agent.status_findings import RUN_KILLED
 from backstay.backups.agent.timer_archive import TimerArchive
 from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
 from backstay.backups.agent.turns import Turns
@@ -45,6 +44,7 @@ from backstay.daemon.options import RunOptions, RunResult
 from backstay.daemon.verdict import RunVerdict
 from backstay.durable.room import MOVE_SCRATCH
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.findings.backups import RUN_KILLED
 from backstay.jobs.backup.deletions import look_at_etcd
 from backstay.jobs.backup.destinations import ConfiguredCopy
 from backstay.jobs.backup.etcd_answer import EtcdAnswer, ask_etcd

@@ -44,7 +44,6 @@ from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Trouble
 from backstay.backups.agent.scheduler import AgentReport
-from backstay.backups.agent.status_findings import CHANGES_UNSAVED, RUN_KILLED, UNIT_FAILED
 from backstay.backups.agent.undelivered_alerts import note_delivered, note_undelivered
 from backstay.backups.archive.status_files import present_problems
 from backstay.config.model import Configuration
@@ -52,6 +51,7 @@ from backstay.durable import LocalDisk
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors import ExitStatus
 from backstay.errors.known_values import typed_in
+from backstay.findings.backups import CHANGES_UNSAVED, RUN_KILLED, UNIT_FAILED
 from backstay.repository.notes.turns import Heartbeat
 from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.repositories import Access

@@ -12,13 +12,13 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.backups.agent.repository_destination import RepositoryCopy
-from backstay.backups.agent.status_findings import ARCHIVE_FAILING
 from backstay.backups.archive.backlog import SharedSnapshot
 from backstay.backups.archive.follower import FollowerStatus, Intervals
 from backstay.backups.archive.service import ArchiveJob, keep_archive
 from backstay.backups.archive.status_files import ArchiveReport, put_report, read_reports, resent_text
 from backstay.errors.known_values import with_known_values
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.findings.backups import ARCHIVE_FAILING
 from backstay.jobs.backup.destinations import ConfiguredCopy
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing

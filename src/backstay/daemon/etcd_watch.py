@@ -22,18 +22,19 @@ from backstay.daemon.alerts import Alerts
 from backstay.durable import LocalDisk
 from backstay.durable.notes import write_note
 from backstay.durable.state_directory import StateDirectory
-from backstay.errors.findings import Finding, catalogue
+from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.findings.catalogue import catalogue
 from backstay.jobs.backup.etcd_answer import EtcdAnswer
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import ThreadedWorkers
 lazy from backstay.doctor.accepted_warnings import acceptable
 lazy from backstay.doctor.probes.watch import compare_members, gather_for_watch, marked_facts
-lazy from backstay.doctor.subjects.process import CREDENTIALS_REFUSED
 lazy from backstay.doctor.subjects.quorum import TIMEOUT
 lazy from backstay.doctor.vitals.history import read_history
 lazy from backstay.doctor.watch import judge
+lazy from backstay.findings.doctor_host import CREDENTIALS_REFUSED
 lazy from backstay.host import LocalHost
 lazy from backstay.text.typed_json import to_json
 

@@ -5,10 +5,10 @@ from contextlib import suppress
 from datetime import timedelta
 
 from backstay.backups.agent.objectives import Promised
-from backstay.backups.agent.status_findings import CHANGES_UNSAVED
 from backstay.backups.agent.unsaved_changes import LONGEST_PAUSE
 from backstay.backups.deploy.deployment import LONGEST_MAINTENANCE, SCHEDULE_VARIABLE, longest_run
 from backstay.config.model import Cluster
+from backstay.findings.backups import CHANGES_UNSAVED
 from backstay.jobs.status.timer import timer_period
 from backstay.resolve.repositories import Access
 from backstay.text.cron import longest_pause, read_schedule

@@ -30,12 +30,12 @@ from backstay.backups.agent.record_spool import RecordSpool, entries_of_killed_r
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.status import ARCHIVE_PAUSE, ClusterStatus
-from backstay.backups.agent.status_findings import TROUBLE_OPEN
 from backstay.backups.archive.status_files import read_reports
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.durable import LocalDisk
-from backstay.errors.findings import route_of
+from backstay.findings.backups import TROUBLE_OPEN
+from backstay.findings.catalogue import route_of
 from backstay.jobs.backup.destinations import Wiring, recorded_promise
 from backstay.jobs.backup.etcd_answer import EtcdAnswer
 from backstay.jobs.status.configured import cluster_status, kept_changes, problems_of_host

@@ -2,7 +2,8 @@
 
 from collections.abc import Collection
 
-from backstay.errors.findings import Finding, Severity, catalogue
+from backstay.errors.findings import Finding, Severity
+from backstay.findings.catalogue import catalogue
 
 NEVER_ACCEPTED = {
     "it reports a failed backup": (

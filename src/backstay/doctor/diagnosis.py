@@ -22,7 +22,6 @@ from backstay.doctor.sheet.cells import FactSheet, Row
 from backstay.doctor.sheet.collector import sheet_of
 from backstay.doctor.subjects import (
     api_server,
-    backups,
     data,
     disk,
     installation,
@@ -31,7 +30,6 @@ from backstay.doctor.subjects import (
     process,
     quorum,
     quota,
-    releases,
     stalls,
     tls,
 )
@@ -40,8 +38,18 @@ from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known, selecting
 from backstay.errors.suggest import NO_COMMAND, OWN, ROUTINE, Command, advice, options, suggest
 from backstay.errors.unknown import Unknown
+from backstay.findings.doctor_cluster import MEMBER_DOUBLED, MEMBERS_KEPT, NOT_HEALTHY, OPEN_THE_PORTS, RELEASE_DEFECT
+from backstay.findings.doctor_control_plane import KEYS_GONE
+from backstay.findings.doctor_host import CHECK_NOT_RUN, CLOCK_UNSYNCHRONIZED
+from backstay.findings.doctor_storage import (
+    ALARM_NOSPACE,
+    CHECKS_UNFINISHED,
+    DISK_FULL,
+    MODE_TOO_OPEN,
+    QUOTA_EXCEEDED,
+    RECENT_STALL,
+)
 from backstay.host.service_commands import ServiceManager
-from backstay.recover.host.reachability import OPEN_THE_PORTS
 from backstay.verdict import verdicts
 from backstay.verdict.description import describe, describe_links
 from backstay.verdict.table import decide
@@ -175,8 +183,8 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
         return _advised(
             Diagnosis("quorum-lost", summary, findings), recovery.checked(given, facts), codes & CONSEQUENCES
         )
-    if facts.blocked is not None and disk.CHECKS_UNFINISHED.code in codes:
-        unfinished = Diagnosis(disk.CHECKS_UNFINISHED.code, "doctor could not finish its checks in time", findings)
+    if facts.blocked is not None and CHECKS_UNFINISHED.code in codes:
+        unfinished = Diagnosis(CHECKS_UNFINISHED.code, "doctor could not finish its checks in time", findings)
         return _advised(replace(unfinished, fault=Fault(link=Link.HOST, role=Role.TIMEOUT)), facts.blocked, codes)
     if facts.upgrade_to and facts.blocked is None:
         return _of_upgrade(findings, facts)
@@ -240,7 +248,7 @@ def _without_cause(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
 
 
 def _against(warning: Finding, facts: Facts) -> Command:
-    if warning.code == tls.CLOCK_UNSYNCHRONIZED.code and facts.services is ServiceManager.SYSTEMD:
+    if warning.code == CLOCK_UNSYNCHRONIZED.code and facts.services is ServiceManager.SYSTEMD:
         return suggest(ROUTINE, "sudo timedatectl set-ntp true")
     return _explain(warning)
 
@@ -249,7 +257,7 @@ def all_clear(findings: Sequence[Finding]) -> str:
     """The answer for a healthy cluster. The past never justifies a recovery, but it forbids a bare all-clear."""
     if main_warning(findings) is not None:
         return _ONLY_WARNINGS
-    if any(finding.code == stalls.RECENT_STALL.code for finding in findings):
+    if any(finding.code == RECENT_STALL.code for finding in findings):
         return "etcd serves now, but has had trouble."
     return _ALL_CLEAR
 
@@ -273,7 +281,7 @@ def sound_subjects(checks: Collection[Check], facts: Facts) -> tuple[str, ...]:
 
 
 def _importance(finding: Finding) -> tuple[Severity, bool, bool]:
-    return finding.severity, finding.code == backups.KEYS_GONE.code, finding.code != disk.MODE_TOO_OPEN.code
+    return finding.severity, finding.code == KEYS_GONE.code, finding.code != MODE_TOO_OPEN.code
 
 
 def _explain(finding: Finding) -> Command:
@@ -297,7 +305,7 @@ def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator
     if _has_verdict(facts) and (severity := _severity_of(verdict := decide(state := state_of(facts)))) is not None:
         links = describe_links(state.members)
         evidence = ": ".join(filter(None, (describe(verdict), links)))
-        found = replace(quorum.NOT_HEALTHY.at("the cluster", evidence), severity=severity)
+        found = replace(NOT_HEALTHY.at("the cluster", evidence), severity=severity)
         task = advice(
             "{}compare the members in etcd's list with those that run",
             recovery.doctor_first(facts),
@@ -309,7 +317,7 @@ def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator
                 found,
                 Decision(OPEN_THE_PORTS, network.show_firewall()),
             )
-        elif doubled := next((one for one in findings if one.code == members.MEMBER_DOUBLED.code), None):
+        elif doubled := next((one for one in findings if one.code == MEMBER_DOUBLED.code), None):
             yield answer(
                 doubled.code, "The cluster lists a member twice", doubled, Decision(doubled.remedy, _MEMBER_LIST)
             )
@@ -317,7 +325,7 @@ def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator
             yield answer(UNKNOWN, UNKNOWN, found, Decision(task, _MEMBER_LIST))
     for other in () if isinstance(facts.other_etcds, Unknown) else facts.other_etcds:
         if _severity_of(other.verdict) is not None:  # it may have been stopped on purpose, so this is only a warning
-            found = quorum.NOT_HEALTHY.at(f"the etcd in {other.installation.data_dir}", describe(other.verdict))
+            found = NOT_HEALTHY.at(f"the etcd in {other.installation.data_dir}", describe(other.verdict))
             found, given = replace(found, severity=Severity.WARNING), recovery.examine_other_etcd(other.installation)
             yield answer(found.code, "Another etcd of this host is not healthy", found, given)
 
@@ -354,10 +362,10 @@ def repair_for(diagnosis: Diagnosis, facts: Facts, *, cause: str, is_unattended:
     if own is not None and not own.is_safe and not is_unattended:
         return own
     codes = {finding.code for finding in diagnosis.findings}
-    is_over_quota = codes & {quota.QUOTA_EXCEEDED.code, quota.ALARM_NOSPACE.code} and disk.DISK_FULL.code not in codes
+    is_over_quota = codes & {QUOTA_EXCEEDED.code, ALARM_NOSPACE.code} and DISK_FULL.code not in codes
     safe = [
         quota.free_space(facts) if is_over_quota else None,
-        disk.close_modes(facts) if disk.MODE_TOO_OPEN.code in codes else None,
+        disk.close_modes(facts) if MODE_TOO_OPEN.code in codes else None,
     ]
     found = [repair for repair in safe if repair is not None]
     steps = tuple(step for repair in found for step in repair.steps)
@@ -383,16 +391,16 @@ def _by_rule(fault: ProvenFault, findings: tuple[Finding, ...], facts: Facts) ->
 
 def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     refused = [finding for finding in findings if finding.severity is Severity.ERROR]
-    if not refused and findings and findings[0].code == releases.RELEASE_DEFECT.code:
+    if not refused and findings and findings[0].code == RELEASE_DEFECT.code:
         risk = f"Install a newer patch release before etcd {facts.upgrade_to}"
         return Diagnosis(findings[0].code, risk, findings, findings[0], decision=findings[0].remedy)
     if not refused and findings:
         unknown = f"Not checked: it is unknown whether etcd {facts.upgrade_to} starts here"
-        return Diagnosis(installation.CHECK_NOT_RUN.code, unknown, findings, findings[0], decision=findings[0].remedy)
+        return Diagnosis(CHECK_NOT_RUN.code, unknown, findings, findings[0], decision=findings[0].remedy)
     if not refused:
         others = " Each of the other members has its own log: check them too." if facts.peers else ""
         return Diagnosis(NONE, f"Nothing was found that etcd {facts.upgrade_to} refuses.{others}", findings)
-    harm = "bring former members back" if refused[0].code == releases.MEMBERS_KEPT.code else "not start here"
+    harm = "bring former members back" if refused[0].code == MEMBERS_KEPT.code else "not start here"
     return Diagnosis(
         "upgrade-refused",
         f"etcd {facts.upgrade_to} will {harm}",

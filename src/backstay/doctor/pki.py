@@ -8,10 +8,10 @@ from pathlib import Path
 from backstay import errors
 from backstay.cluster.certificates import AUTHORITY, KINDS, CertificateKind
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, read
-from backstay.doctor.subjects.disk import MODE_TOO_OPEN
 from backstay.doctor.subjects.tls import check_certificate
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
+from backstay.findings.doctor_storage import MODE_TOO_OPEN
 from backstay.runtime import file_status
 
 KEY_MODE = 0o600

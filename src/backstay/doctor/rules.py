@@ -30,6 +30,9 @@ from backstay.doctor.subjects import (
     tls,
 )
 from backstay.errors.findings import Finding
+from backstay.findings.doctor_cluster import MEMBER_BEHIND, MEMBER_UNREACHABLE, NO_LEADER, NO_QUORUM
+from backstay.findings.doctor_control_plane import API_SERVER_NOT_READY
+from backstay.findings.doctor_host import ETCD_NOT_LISTENING, ETCD_NOT_RUNNING, LAST_ERROR, SERVER_NOT_RUNNING
 
 _OF_KUBECTL = (api_server.not_reached, installation.pki_not_restored, administrators.locked_out)
 _OF_API_SERVER = (
@@ -176,15 +179,15 @@ RULES = (*_OF_HOST, *_OF_PROCESS, *_OF_MEMBER, *_OF_QUORUM, *_OF_API_SERVER, *_O
 CONSEQUENCES = frozenset(
     kind.code
     for kind in (
-        process.ETCD_NOT_RUNNING,
-        process.ETCD_NOT_LISTENING,
-        installation.SERVER_NOT_RUNNING,
-        quorum.MEMBER_UNREACHABLE,
-        quorum.NO_QUORUM,
-        quorum.NO_LEADER,
-        members.MEMBER_BEHIND,
-        api_server.API_SERVER_NOT_READY,
-        last_words.LAST_ERROR,
+        ETCD_NOT_RUNNING,
+        ETCD_NOT_LISTENING,
+        SERVER_NOT_RUNNING,
+        MEMBER_UNREACHABLE,
+        NO_QUORUM,
+        NO_LEADER,
+        MEMBER_BEHIND,
+        API_SERVER_NOT_READY,
+        LAST_ERROR,
     )
 )
 """The findings that follow from any cause."""

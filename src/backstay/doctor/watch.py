@@ -19,6 +19,24 @@ from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.errors.timeouts import is_timeout
 from backstay.etcd.connection_options import share_an_endpoint
 from backstay.etcd.messages.results import Member
+from backstay.findings.doctor_cluster import ALARM_CORRUPT, HASHES_DIFFER, MEMBER_UNREACHABLE, NO_LEADER
+from backstay.findings.doctor_host import (
+    CERTIFICATE_EXPIRED,
+    CERTIFICATE_EXPIRES_NOW,
+    CERTIFICATE_EXPIRES_SOON,
+    CREDENTIALS_REFUSED,
+)
+from backstay.findings.doctor_storage import (
+    ALARM_NOSPACE,
+    ALARM_UNKNOWN,
+    DISK_FULL,
+    DISK_LOW,
+    INODES_GONE,
+    INODES_LOW,
+    QUOTA_EXCEEDED,
+    QUOTA_FORECAST,
+    QUOTA_LOW,
+)
 from backstay.snapshot.hash_history import HashHistory
 from backstay.text.values import hex_id
 
@@ -38,12 +56,12 @@ def _codes(*kinds: FindingKind) -> frozenset[str]:
 
 # Not `disk-read-only`: the sandbox of the unit makes every disk look so.
 _OF_HOST = _codes(
-    *(disk.DISK_LOW, disk.DISK_FULL, disk.INODES_LOW, disk.INODES_GONE),
-    *(tls.CERTIFICATE_EXPIRES_SOON, tls.CERTIFICATE_EXPIRES_NOW, tls.CERTIFICATE_EXPIRED),
+    *(DISK_LOW, DISK_FULL, INODES_LOW, INODES_GONE),
+    *(CERTIFICATE_EXPIRES_SOON, CERTIFICATE_EXPIRES_NOW, CERTIFICATE_EXPIRED),
 )
 _OF_DATABASE = _codes(
-    *(quota.QUOTA_LOW, quota.QUOTA_EXCEEDED, quota.QUOTA_FORECAST),
-    *(quota.ALARM_NOSPACE, quota.ALARM_UNKNOWN, quorum.ALARM_CORRUPT),
+    *(QUOTA_LOW, QUOTA_EXCEEDED, QUOTA_FORECAST),
+    *(ALARM_NOSPACE, ALARM_UNKNOWN, ALARM_CORRUPT),
 )
 
 
@@ -76,12 +94,12 @@ def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> Outcome:
     settling = dict(_settling(history, sample))
     undecided = {key.partition(" ")[0] for key in (*settling, *sightings)}
     if facts.live is None or not facts.live.statuses:
-        undecided |= _OF_DATABASE | _codes(quorum.MEMBER_UNREACHABLE, quorum.NO_LEADER, *stalls.KINDS.values())
+        undecided |= _OF_DATABASE | _codes(MEMBER_UNREACHABLE, NO_LEADER, *stalls.KINDS.values())
         undecided |= (
             set() if facts.disks else _OF_HOST
         )  # without etcd's manifest, its disk and certificates were not seen
     if facts.live is None or not facts.live.members:
-        undecided.add(quorum.HASHES_DIFFER.code)
+        undecided.add(HASHES_DIFFER.code)
     undecided -= acceptable(facts.accepted_codes)
     return Outcome(
         findings=tuple(sorted(findings, key=lambda finding: -finding.severity)),
@@ -109,7 +127,7 @@ def _absences(facts: Facts) -> Iterator[Finding]:
     if facts.live is None:
         return
     answering = {hex_id(status.header.member_id) for _, status in facts.live.statuses}
-    wanted = quorum.NO_LEADER if answering else quorum.MEMBER_UNREACHABLE
+    wanted = NO_LEADER if answering else MEMBER_UNREACHABLE
     yield from (finding for finding in quorum.members.examine(facts) if finding.code == wanted.code)
     readings = [member.reading for member in facts.vitals if member.reading is not None]
     present = answering.union(*(reading.connected for reading in readings))
@@ -118,11 +136,11 @@ def _absences(facts: Facts) -> Iterator[Finding]:
             continue
         subject = f"member {member.name or hex_id(member.member_id)}"
         if stranger := _other_cluster_at(member, facts.live):
-            yield quorum.MEMBER_UNREACHABLE.at(subject, f"an etcd of another cluster answers there: cluster {stranger}")
+            yield MEMBER_UNREACHABLE.at(subject, f"an etcd of another cluster answers there: cluster {stranger}")
         elif readings:
-            yield quorum.MEMBER_UNREACHABLE.at(subject, "it answers neither this host nor the other members")
+            yield MEMBER_UNREACHABLE.at(subject, "it answers neither this host nor the other members")
         elif failure := _failure_of(member, facts.live):
-            yield quorum.MEMBER_UNREACHABLE.at(subject, failure)
+            yield MEMBER_UNREACHABLE.at(subject, failure)
 
 
 def _failure_of(member: Member, live: LiveFacts) -> str:
@@ -154,7 +172,7 @@ def _differences(facts: Facts, hashes: HashHistory) -> Iterator[Finding]:
         last = hashes.members.get(hex_id(member.member_id))
         if last is not None and last.differs:
             subject = f"member {member.name or hex_id(member.member_id)}"
-            yield quorum.HASHES_DIFFER.at(subject, f"it has another hash of revision {last.revision}")
+            yield HASHES_DIFFER.at(subject, f"it has another hash of revision {last.revision}")
 
 
 def _refusals(facts: Facts) -> Iterator[tuple[Finding, float]]:
@@ -163,7 +181,7 @@ def _refusals(facts: Facts) -> Iterator[tuple[Finding, float]]:
         return
     for health in facts.live.healths:
         if isinstance(problem := health.problem, process.REFUSALS):
-            finding = process.CREDENTIALS_REFUSED.at(f"member {health.endpoint}", problem.why or problem.what)
+            finding = CREDENTIALS_REFUSED.at(f"member {health.endpoint}", problem.why or problem.what)
             yield finding, ABSENCE_SECONDS if isinstance(problem, errors.EndpointTls) else math.inf
 
 
@@ -177,4 +195,4 @@ def _settling(history: WatchHistory, sample: Sample) -> Iterator[tuple[str, Sigh
 
 
 def _room(code: str, sample: Sample) -> Mapping[str, int]:
-    return {disk.DISK_LOW.code: sample.free_bytes, quota.QUOTA_FORECAST.code: sample.free_quota}.get(code, {})
+    return {DISK_LOW.code: sample.free_bytes, QUOTA_FORECAST.code: sample.free_quota}.get(code, {})

@@ -1,4 +1,4 @@
-"""Findings, the results of checks. Each kind is declared once with its severity, meaning and remedy.
+"""Findings, the results of checks. Each kind is declared once, in `backstay.findings`, with its severity, meaning and remedy.
 
 A check returns all its findings as data; it never stops at the first problem and never prints. The renderer chooses a table or
 JSON, and one function turns findings into an exit status. The codes are a stable API, explained by `backstay explain CODE`.
@@ -50,7 +50,7 @@ class Route:
     """Whether `status` looks for it in the storages, and so ignores what the last run of this host has found."""
 
 
-_BY_VERDICT = Route()
+_DEFAULT_ROUTE = Route()
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ class FindingKind:
     severity: Severity
     meaning: str
     remedy: str
-    route: Route = _BY_VERDICT
+    route: Route = _DEFAULT_ROUTE
 
     @property
     def headline(self) -> str:
@@ -91,28 +91,6 @@ class Finding:
 
     def __str__(self) -> str:
         return f"{self.severity} {self.code}: {self.sentence}"
-
-
-_catalogue: dict[str, FindingKind] = {}
-
-
-def declare(code: str, severity: Severity, meaning: str, remedy: str, route: Route = _BY_VERDICT) -> FindingKind:
-    """Add a finding to the catalogue. The module with the check calls this when it is imported."""
-    kind = FindingKind(code, severity, meaning, remedy, route)
-    if code in _catalogue:
-        raise ValueError(f"finding code {code!r} is declared twice")
-    _catalogue[code] = kind
-    return kind
-
-
-def catalogue() -> dict[str, FindingKind]:
-    """Every finding declared by the modules imported so far, by code."""
-    return dict(_catalogue)
-
-
-def route_of(code: str) -> Route:
-    """The route of a finding whose module is imported. An error has the usual one."""
-    return _catalogue[code].route if code in _catalogue else _BY_VERDICT
 
 
 def worst(findings: Iterable[Finding]) -> Severity | None:

@@ -18,8 +18,19 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import NamedTuple
 
-from backstay.errors import findings
-from backstay.errors.findings import Finding, FindingKind, Severity
+from backstay.errors.findings import Finding, FindingKind
+from backstay.findings.etcd_files import (
+    DIRECTORY_DATABASE_LOST,
+    DIRECTORY_LEFTOVER,
+    DIRECTORY_MODE_WRONG,
+    DIRECTORY_NO_DATABASE,
+    DIRECTORY_NO_LOG,
+    DIRECTORY_NO_MEMBER,
+    DIRECTORY_PROXY,
+    DIRECTORY_RECEIVED_DATABASE,
+    DIRECTORY_REPAIRED,
+    DIRECTORY_UNKNOWN_NAME,
+)
 from backstay.formats.raft_snapshot import RaftSnapshotName
 from backstay.formats.raft_snapshot import parse_name as parse_raft_snapshot_name
 from backstay.formats.wal.layout import SegmentName, parse_segment_name
@@ -32,77 +43,6 @@ DIRECTORY_MODE = 0o700
 FILE_MODE = 0o600
 FIRST_SEGMENT = str(SegmentName(0, 0))
 
-DIRECTORY_NO_MEMBER = findings.declare(
-    "directory-no-member",
-    Severity.ERROR,
-    "The directory has no subdirectory `member`: it is not etcd's data directory, or etcd was never started on it.",
-    "specify the directory that contains `member`",
-)
-DIRECTORY_NO_LOG = findings.declare(
-    "directory-no-log",
-    Severity.ERROR,
-    "The write-ahead log in `member/wal` is missing, and with it the newest writes. If etcd starts on this directory, it "
-    "accepts new writes and loses them, or never becomes ready.",
-    "do not start etcd on this directory. There are three cases. (1) If most members still work, run `sudo backstay recover "
-    "--join URL` with the client URL of one of them. (2) If a cluster of several members has lost its majority for good, create "
-    "a new cluster from the best remaining data. `backstay recover --help` has an example with three hosts. (3) If the cluster "
-    "has only this member, build a new data directory NEW from the database in the broken directory: `sudo backstay "
-    "snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`. Add this member's --name, --initial-cluster and "
-    "--initial-advertise-peer-urls, and then start etcd on NEW",
-)
-DIRECTORY_NO_DATABASE = findings.declare(
-    "directory-no-database",
-    Severity.WARNING,
-    "The database `member/snap/db` is missing, but the write-ahead log has all the data. Because the directory has no raft "
-    "snapshots (.snap files), etcd rebuilds the database from the log at its next start.",
-    "start etcd as usual; if you did not delete the database, find out who did",
-)
-DIRECTORY_DATABASE_LOST = findings.declare(
-    "directory-database-lost",
-    Severity.ERROR,
-    "The database `member/snap/db` is missing, and the write-ahead log has only a part of the data; etcd refuses to start.",
-    "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. Otherwise "
-    "restore the newest snapshot that passes `backstay snapshot verify BACKUP`",
-)
-DIRECTORY_PROXY = findings.declare(
-    "directory-proxy",
-    Severity.ERROR,
-    "The directory has both a `member` and a `proxy` directory; etcd refuses to start.",
-    "if this host is a member of the cluster, move the subdirectory `proxy/` out of the data directory; otherwise move the "
-    "subdirectory `member/` out",
-)
-DIRECTORY_MODE_WRONG = findings.declare(
-    "directory-mode",
-    Severity.WARNING,
-    "Other users have access to the data directory, which contains every secret of the cluster. etcd 3.4.10 to 3.4.12 refuse "
-    "to start on such a directory.",
-    "give the directory the mode 0700; `sudo backstay doctor --fix` does that for the etcd of this host",
-)
-DIRECTORY_RECEIVED_DATABASE = findings.declare(
-    "directory-received-database",
-    Severity.WARNING,
-    "The member was stopped while it received a new database from the leader, so its own database `db` is old.",
-    "start etcd on this directory, and etcd switches to the new database; or let backstay read the data directory of another "
-    "member instead",
-)
-DIRECTORY_REPAIRED = findings.declare(
-    "directory-repaired",
-    Severity.NOTE,
-    "etcd found a damaged file in this directory at an earlier start, and renamed or copied it.",
-    "nothing to do; if it happens again, read etcd's log",
-)
-DIRECTORY_LEFTOVER = findings.declare(
-    "directory-leftover",
-    Severity.NOTE,
-    "The directory has temporary files of an interrupted operation; etcd deletes or ignores them.",
-    "nothing to do",
-)
-DIRECTORY_UNKNOWN_NAME = findings.declare(
-    "directory-unknown-name",
-    Severity.NOTE,
-    "The data directory has files that do not belong to etcd; etcd ignores them.",
-    "move these files to another directory",
-)
 
 _FOREIGN = ("config", "name", "fixtures", "lost+found")
 """Names that are allowed beside `member`: two files of k3s and RKE2, certificates of --auto-tls, and a volume's `lost+found`."""

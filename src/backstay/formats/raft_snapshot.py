@@ -24,33 +24,15 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from backstay.errors import FormatError, findings
-from backstay.errors.findings import Finding, Severity
+from backstay.errors import FormatError
+from backstay.errors.findings import Finding
+from backstay.findings.etcd_files import RAFT_SNAPSHOT_DAMAGED, RAFT_SNAPSHOT_MISSING
 from backstay.formats import membership, protowire, raft
 from backstay.formats.crc32c import crc32c
 from backstay.formats.membership import ConfState, JsonObject, Member
 from backstay.formats.protowire import BYTES, VARINT
 from backstay.formats.wal.layout import SnapshotRecord
 from backstay.text.values import MemberId, hex_id
-
-RAFT_SNAPSHOT_DAMAGED = findings.declare(
-    "raft-snapshot-damaged",
-    Severity.WARNING,
-    "A raft snapshot (a .snap file) is damaged. etcd up to 3.6 renames the file, and uses an older one or the whole "
-    "write-ahead log; etcd 3.7 does not read .snap files.",
-    "nothing to do if etcd starts. If etcd does not start and most members still work, run `sudo backstay recover --join URL` "
-    "with the client URL of one of them. If no member runs, create a new cluster from this directory: `backstay snapshot "
-    "restore DIR --data-dir NEW`",
-)
-RAFT_SNAPSHOT_MISSING = findings.declare(
-    "raft-snapshot-missing",
-    Severity.WARNING,
-    "The write-ahead log refers to raft snapshots, but all their .snap files are missing or damaged. etcd up to 3.6 then "
-    "starts only if the log is complete from its first entry; etcd 3.7 does not need the files.",
-    "nothing to do if etcd starts. If etcd does not start and most members still work, run `sudo backstay recover --join URL` "
-    "with the client URL of one of them. If no member runs, create a new cluster from this directory: `backstay snapshot "
-    "restore DIR --data-dir NEW`",
-)
 
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.snap", re.ASCII)
 _NEVER = "0001-01-01T00:00:00Z"

@@ -19,8 +19,18 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from backstay.errors import FormatError, findings
-from backstay.errors.findings import Finding, FindingKind, Severity
+from backstay.errors import FormatError
+from backstay.errors.findings import Finding, FindingKind
+from backstay.findings.catalogue import catalogue
+from backstay.findings.etcd_files import (
+    RECORD_INCONSISTENT,
+    RECORD_INVALID,
+    RECORD_UNUSUAL,
+    REVISION_GAP,
+    REVISION_KEY_INVALID,
+    TOMBSTONE_STRAY,
+    VERSION_GAP,
+)
 from backstay.formats import mvcc, protowire, schema
 from backstay.formats.bbolt import Buffer, Database
 from backstay.formats.hashkv import RecordPage, Span
@@ -274,7 +284,7 @@ class KeyspaceSurvey:
         for code, count in self._counts.items():
             if count > MAX_FINDINGS:
                 last = max(i for i, finding in enumerate(self.findings) if finding.code == code)
-                kind = findings.catalogue()[code]
+                kind = catalogue()[code]
                 self.findings[last] = kind.at("bucket key", f"more problems of this kind: {count - MAX_FINDINGS + 1}")
         if keys := self._keys_with_gaps:
             evidence = f"keys whose records skip versions: {len(keys)}; the first is {_shown(next(iter(keys)))}"
@@ -353,62 +363,3 @@ def stored_compact_revision(database: Database) -> Revision:
 
 
 # --- findings ---
-
-
-_OTHER_SNAPSHOT = "do not restore this file; use an older snapshot, or save a new one from a healthy member"
-
-REVISION_KEY_INVALID = findings.declare(
-    "revision-key-invalid",
-    Severity.ERROR,
-    "The database has a record without a valid revision; etcd panics on such a record, or skips it.",
-    _OTHER_SNAPSHOT,
-)
-RECORD_INVALID = findings.declare(
-    "record-invalid",
-    Severity.ERROR,
-    "A record in the database cannot be decoded; etcd refuses to start on this file.",
-    _OTHER_SNAPSHOT,
-)
-RECORD_INCONSISTENT = findings.declare(
-    "record-inconsistent",
-    Severity.ERROR,
-    "A record was changed after etcd wrote it. For example, the revision inside the record differs from the revision under "
-    "which it is stored. Or its version number does not follow from the earlier records of the same key.",
-    _OTHER_SNAPSHOT,
-)
-REVISION_GAP = findings.declare(
-    "revision-gap",
-    Severity.ERROR,
-    "Revisions are missing, so writes were lost. This can happen if the database file is copied while etcd is running.",
-    _OTHER_SNAPSHOT,
-)
-VERSION_GAP = findings.declare(
-    "version-gap",
-    Severity.WARNING,
-    "The records of a key skip versions. No key or value is lost, but an etcd that starts on this file gives the next put a wrong "
-    "version or create revision, and its members can diverge. `backstay serve` up to 0.5.0 wrote such files after a compaction.",
-    "do not give this file to etcd or etcdutl; restore it with `backstay snapshot restore FILE --data-dir NEW`, which closes the "
-    "gaps",
-)
-RECORD_UNUSUAL = findings.declare(
-    "record-unusual",
-    Severity.WARNING,
-    "A record can be read, but etcd would have encoded it differently. It may be damaged, or another program "
-    "may have written it.",
-    "prefer a backup that passes `backstay snapshot verify BACKUP` without this warning. If the file is very new, you can compare "
-    "it with a healthy member instead. Run `backstay hashkv FILE --as 3.5.21`, with the member's version of etcd in place of "
-    "3.5.21. On the member, run `etcdctl endpoint hashkv --rev N`, where N is the revision of the file. Equal hashes show that "
-    "the file has the member's data. This comparison works only until the member next compacts its history; by default, "
-    "Kubernetes compacts every five minutes",
-)
-TOMBSTONE_STRAY = findings.declare(
-    "tombstone-stray",
-    Severity.WARNING,
-    "A record deletes a key that did not exist. The record itself does no harm. But etcd does not write such records, "
-    "so the file may be damaged.",
-    "prefer a backup that passes `backstay snapshot verify BACKUP` without this warning. If the file is very new, you can compare "
-    "it with a healthy member instead. Run `backstay hashkv FILE --as 3.5.21`, with the member's version of etcd in place of "
-    "3.5.21. On the member, run `etcdctl endpoint hashkv --rev N`, where N is the revision of the file. Equal hashes show that "
-    "the file has the member's data. This comparison works only until the member next compacts its history; by default, "
-    "Kubernetes compacts every five minutes",
-)

@@ -10,24 +10,11 @@ acknowledged writes in a power cut, or if somebody put back an older copy of the
 
 from collections.abc import Collection, Iterator
 
-from backstay.errors import findings
 from backstay.errors.findings import Finding, Severity
+from backstay.findings.etcd_files import DATABASE_BEHIND_SNAPSHOT, LOG_ENDS_EARLY
 from backstay.formats.data_directory import received_database_name
 from backstay.formats.raft_snapshot import RaftSnapshot
 from backstay.formats.wal import Log
-from backstay.formats.wal.reader import LOG_ENDS_EARLY
-
-DATABASE_BEHIND_SNAPSHOT = findings.declare(
-    "database-behind-snapshot",
-    Severity.ERROR,
-    "The database lacks writes from before the newest raft snapshot. (A raft snapshot is the point from which etcd replays its "
-    "write-ahead log.) The cause can be a power cut, or somebody has put back an older copy of the database. etcd panics at "
-    "each start (`failed to recover v3 backend from snapshot`), but the write-ahead log may still have the missing writes.",
-    "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If this is the only "
-    "member, run `sudo backstay recover --from DIR`. That recovery adds the writes from the "
-    "log to the database. If several members have failed, see `backstay recover --help`. To get the repaired data in a new "
-    "directory without a recovery, run `sudo backstay snapshot restore DIR --data-dir NEW`",
-)
 
 
 def check_start(

@@ -24,13 +24,12 @@ from functools import partial
 
 from backstay import errors
 from backstay.errors.findings import Finding
+from backstay.findings.backup_contents import BACKUP_NOT_REMEMBERED, BACKUP_UNCOMPARED, HISTORY_BREAK
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import Comparison, Outcome
 from backstay.history.break_holds import hold_before_break
 from backstay.history.breaks import Break, continues_whole, revert_break
-from backstay.history.findings import BACKUP_NOT_REMEMBERED, BACKUP_UNCOMPARED
 from backstay.history.fingerprint import Fingerprint
-from backstay.history.holds import HISTORY_BREAK
 from backstay.history.key_loss import CountsSince, KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups, Memory, break_after_last
 from backstay.history.ledger import Compared, Ledger, ReleaseReason

@@ -6,12 +6,12 @@ Each host finds the same break at its own turn. Only the first one holds backups
 from contextlib import suppress
 
 from backstay.errors.findings import Finding
+from backstay.findings.backup_contents import HISTORY_BREAK
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import Outcome
 from backstay.history.breaks import Break, find_break, find_fall, is_accepted
 from backstay.history.chain import has_witness
 from backstay.history.fingerprint import Fingerprint
-from backstay.history.holds import HISTORY_BREAK
 from backstay.history.last_backups import LastBackups
 from backstay.history.ledger import Compared, KnownBreaks, Ledger
 from backstay.history.proof import StoredBackup, before_breaks

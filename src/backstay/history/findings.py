@@ -3,31 +3,15 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
+from backstay.findings.backup_contents import BACKUP_UNCOMPARED
 from backstay.history.chain import Measures, forgotten_in_a_row, sign_of_loss
 from backstay.history.holds import KeptBackup, LossFinding
 from backstay.history.proof import StoredBackup
 
 _MOST_FIRST_BACKUPS = 3
 """The pods of a CronJob share a key, and each of the usual three nodes begins without a memory."""
-
-BACKUP_UNCOMPARED = declare(
-    "backup-uncompared",
-    Severity.WARNING,
-    "The backups have gone on, but none of them was compared with an earlier one, because a host has lost its state directory "
-    "or was replaced. At the same time, etcd has lost many keys, has gone back, or has become another cluster. That earlier "
-    "backup stays until you release it.",
-    "compare it with etcd: `sudo backstay recover --plan --identity FILE`. If nothing is missing, release it with `backstay hold "
-    "remove REPO ID --reason TEXT`; beside plain files, create the empty file NAME.released",
-)
-BACKUP_NOT_REMEMBERED = declare(
-    "backup-not-remembered",
-    Severity.WARNING,
-    "The backup is complete, but this host could not update its state directory. So the next backup may store all data again, "
-    "instead of only the changes.",
-    "make room on the disk of the state directory, or allow this user to write to that directory",
-)
 
 
 class Gap(NamedTuple):

@@ -8,28 +8,12 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import NamedTuple, Protocol
 
-from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
+from backstay.findings.backup_contents import HISTORY_BREAK, KEYS_NOT_BACK
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.deletion import MassDeletion
 lazy from backstay.history.last_backups import LastBackup, LastBackups
-
-HISTORY_BREAK = declare(
-    "history-break",
-    Severity.WARNING,
-    "A backup does not continue the backup before it: etcd was emptied or restored, its host was reverted, or somebody has "
-    "deleted more keys than `max_key_loss` allows. The last backup before this break is kept until you decide.",
-    "to get the data back, run `sudo backstay doctor` on etcd's host. If keys were deleted, first look at what is missing, with "
-    "`backstay kube lost`. If the change was intended, run `backstay hold remove --reason TEXT`",
-    Route(Alert.BREAKS),
-)
-KEYS_NOT_BACK = declare(
-    "keys-not-back",
-    Severity.NOTE,
-    "At least nine of ten keys are back after a deletion, so its warning has ended. The last backup before the deletion stays "
-    "protected until all of them are back, or until you give them up.",
-    "if you do not need the other keys, remove the hold that `backstay hold list REPO` shows",
-)
 
 
 class LastState(NamedTuple):

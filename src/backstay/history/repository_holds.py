@@ -7,10 +7,11 @@ from datetime import datetime
 from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
+from backstay.findings.backup_contents import HISTORY_BREAK
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import Outcome
 from backstay.formats.deletion import MassDeletion
-from backstay.history.holds import HISTORY_BREAK, KeptBackup, OpenHold, hold_finding, warnings_among
+from backstay.history.holds import KeptBackup, OpenHold, hold_finding, warnings_among
 from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.record.segments import read_recent

@@ -28,8 +28,7 @@ from backstay.doctor.probes.gather import Search, gather
 from backstay.doctor.recovery import before_recovery, listed
 from backstay.doctor.sheet.cells import FactSheet
 from backstay.doctor.sheet.members import link_cells, silence_cells
-from backstay.doctor.subjects import disk, network, quorum, saved_files, stalls
-from backstay.doctor.subjects.backups import TIMER_MISSING
+from backstay.doctor.subjects import network, quorum, saved_files, stalls
 from backstay.doctor.subjects.installation import pki_not_restored, recovery_open
 from backstay.doctor.subjects.members import two_clusters
 from backstay.doctor.subjects.quorum import diverged
@@ -40,13 +39,15 @@ from backstay.doctor.vitals.symptoms import Sign
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest, suggests
+from backstay.findings.doctor_cluster import NOT_HEALTHY, OPEN_THE_PORTS, PACKET_LOSS
+from backstay.findings.doctor_control_plane import TIMER_MISSING
+from backstay.findings.doctor_storage import CHECKS_UNFINISHED
 from backstay.host.discovery import discover
 from backstay.jobs.recovery.doctor_search import search_for
 from backstay.recover import journal
 from backstay.recover.bootstrap.survivors import read_raft_log
 from backstay.recover.host.eligibility import external_etcd
 from backstay.recover.host.new_host import is_new
-from backstay.recover.host.reachability import OPEN_THE_PORTS
 from backstay.recover.observation import files_of_member
 from backstay.recover.states import Task
 from backstay.remote.hosts import Hosts
@@ -71,8 +72,8 @@ _NOT_SERVING = (RUNS, DOWN, EMPTY)
 _OF_THE_NETWORK = (quorum.lost.cause, network.blocked.cause)
 """The causes that a running member finds if only the other members are missing."""
 _ONLY_SYMPTOMS = (
-    *(NONE, quorum.slow.cause, disk.CHECKS_UNFINISHED.code),
-    *(*_OF_THE_NETWORK, stalls.unstable.cause, quorum.NOT_HEALTHY.code),
+    *(NONE, quorum.slow.cause, CHECKS_UNFINISHED.code),
+    *(*_OF_THE_NETWORK, stalls.unstable.cause, NOT_HEALTHY.code),
 )
 
 
@@ -395,7 +396,7 @@ def _behind_lossy_link(rows: Sequence[HostDiagnosis]) -> HostDiagnosis | None:
     causes = [row for row in rows if row.cause not in _ONLY_SYMPTOMS]
     if any(row.cause != network.lossy.cause for row in causes):
         return None
-    return max(causes, key=lambda row: sum(one.code == network.PACKET_LOSS.code for one in row.findings), default=None)
+    return max(causes, key=lambda row: sum(one.code == PACKET_LOSS.code for one in row.findings), default=None)
 
 
 def _look_by_ssh(row: HostDiagnosis, ailment: Ailment) -> str:

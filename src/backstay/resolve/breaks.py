@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
+from backstay.findings.repositories import NAME_SHARED
 from backstay.formats.deletion import MassDeletion
 from backstay.history.holds import LossFinding, warnings_among
 from backstay.history.repository_holds import hold_findings
@@ -12,7 +13,7 @@ from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.extra_backups import extra_backups
-from backstay.repository.points.name_conflicts import NAME_SHARED, name_conflicts
+from backstay.repository.points.name_conflicts import name_conflicts
 from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, state_of
 from backstay.resolve.repository_names import configured_cluster

@@ -22,7 +22,7 @@ from backstay.sources.repository.saved_state import Omission, SavedState
 from backstay.telemetry import Reporter
 from backstay.text.escapes import escaped
 from backstay.text.times import moment_text
-lazy from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
+lazy from backstay.findings.repositories import ARCHIVE_DAMAGED
 lazy from backstay.history.mass_deletion import revision_before_fall
 lazy from backstay.resolve.copy_choice import CopyChoice
 lazy from backstay.resolve.retention_policy import max_key_loss_of

@@ -6,8 +6,29 @@ findings. The inspection itself already reports damaged pages, records and entri
 
 from collections.abc import Callable, Iterator
 
-from backstay.errors import findings
 from backstay.errors.findings import Finding, Severity
+from backstay.findings.snapshots import (
+    ALARM_INSIDE,
+    AUTH_ENABLED,
+    BUCKET_MISSING,
+    BUCKET_UNKNOWN,
+    COMPACTION_AHEAD,
+    COMPACTION_MARKERS,
+    COMPACTION_UNFINISHED,
+    CONF_STATE_STALE,
+    CONSISTENT_INDEX_MISSING,
+    DOWNGRADE,
+    HOT_COPY,
+    LEARNER_STALE,
+    LEASE_MISSING,
+    MEMBER_ZOMBIE,
+    NOT_ETCD,
+    REACHABLE_FEW,
+    RELEASE_SUSPECT,
+    ROOT_STRAY,
+    SALVAGED,
+    VALUES_SEALED,
+)
 from backstay.formats import schema
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection, Trailer
@@ -22,149 +43,6 @@ _FEW_PAGES = 64
 _MAX_LISTED = 5
 _SUSPICIOUS_RELEASES = ((3, 5, 0), (3, 5, 2))
 
-BUCKET_MISSING = findings.declare(
-    "bucket-missing",
-    Severity.WARNING,
-    "The file lacks a bucket (a table in the database) that every etcd since 3.4 creates at its first start. etcd will create "
-    "an empty one, but data may be missing.",
-    "find out which program wrote this file, or use another copy of it",
-)
-NOT_ETCD = findings.declare(
-    "not-an-etcd-store",
-    Severity.ERROR,
-    "The file is a bbolt database, but one of etcd's buckets (tables) `key` and `meta` is missing. The file is damaged, or etcd "
-    "did not write it.",
-    "specify a snapshot of etcd; if this file was one, use another copy of it",
-)
-BUCKET_UNKNOWN = findings.declare(
-    "bucket-unknown",
-    Severity.NOTE,
-    "The file has a bucket (a table in the database) that no release of etcd uses. etcd ignores the bucket, and does not "
-    "delete it.",
-    "nothing to do if you know which program created the bucket; otherwise compare this file with another backup",
-)
-ROOT_STRAY = findings.declare(
-    "root-stray",
-    Severity.ERROR,
-    "The top level of the database has entries that are not buckets (tables). This is typical for a file that was copied while "
-    "etcd was writing to it.",
-    "do not restore this file; save a new one with `backstay snapshot save FILE`, or copy the database while etcd is stopped",
-)
-HOT_COPY = findings.declare(
-    "hot-copy-suspected",
-    Severity.ERROR,
-    "The file has no SHA-256, and its damage is typical for a database that was copied while etcd was writing to it.",
-    "do not restore this file; save a new one with `backstay snapshot save FILE`, or copy the database while etcd is stopped",
-)
-REACHABLE_FEW = findings.declare(
-    "reachable-few",
-    Severity.WARNING,
-    "Only a small part of the file is in use. This is normal after a compaction has removed many deleted or overwritten "
-    "values. But it can also mean that the file was copied while etcd was writing to it.",
-    "check with `backstay snapshot status FILE` that the revision and the number of keys are plausible. After a compaction, "
-    "`backstay defragment` makes etcd's database smaller",
-)
-COMPACTION_MARKERS = findings.declare(
-    "compaction-markers-inverted",
-    Severity.ERROR,
-    "According to the file, etcd finished a compaction that it had never scheduled. The file is damaged.",
-    "use another copy of this file, or another backup",
-)
-COMPACTION_UNFINISHED = findings.declare(
-    "compaction-unfinished",
-    Severity.NOTE,
-    "etcd was compacting the database when the file was saved. etcd finishes the compaction at its next start. Revisions "
-    "below the compact revision cannot be read.",
-    "nothing to do",
-)
-COMPACTION_AHEAD = findings.declare(
-    "compaction-ahead",
-    Severity.NOTE,
-    "The compact revision is higher than the revision of the newest record. This happens if the newest changes were "
-    "deletions: the compaction removed their records.",
-    "usually nothing to do: etcd continues from the compact revision. If backstay also reports `compaction-unfinished`, start "
-    "this data only with a current patch release of etcd (at least 3.4.32 in 3.4, and 3.5.14 in 3.5): older releases continue "
-    "from a lower revision",
-)
-LEASE_MISSING = findings.declare(
-    "lease-missing",
-    Severity.WARNING,
-    "Keys belong to a lease that does not exist, so these keys never expire.",
-    "restore with `backstay snapshot restore FILE`, which creates the missing leases again; etcd's own tools do not",
-)
-CONF_STATE_STALE = findings.declare(
-    "conf-state-stale",
-    Severity.NOTE,
-    "The file has two lists of members, one from etcd and one from raft. Raft's list is from an earlier cluster, which is normal "
-    "after a restore with etcd's tools.",
-    "nothing to do: etcd accepts this, and a restore with backstay writes new lists",
-)
-LEARNER_STALE = findings.declare(
-    "learner-stale",
-    Severity.WARNING,
-    "The file lists a voting member as a learner, because etcd 3.5.1 to 3.5.19 did not store the promotion of "
-    "learners. etcd 3.6 may refuse to start.",
-    "nothing to do for a restore, which writes a new list of members; upgrade a running cluster to 3.5.26 or newer before "
-    "you upgrade it to 3.6",
-)
-MEMBER_ZOMBIE = findings.declare(
-    "member-zombie",
-    Severity.WARNING,
-    "The file lists the same member as active and as removed.",
-    "nothing to do for a restore, which writes a new list of members; upgrade a running cluster to 3.5.26 or newer, which "
-    "repairs the list",
-)
-ALARM_INSIDE = findings.declare(
-    "alarm-inside",
-    Severity.WARNING,
-    "The file contains an active alarm: an etcd that starts with this alarm refuses writes.",
-    "`recover` clears the alarm. With other commands, restore with `--clear-alarms`, or run `backstay ctl alarm disarm` after the "
-    "start; then fix the cause of the alarm",
-)
-AUTH_ENABLED = findings.declare(
-    "auth-enabled",
-    Severity.NOTE,
-    "Authentication is on: the restored cluster has the users and passwords from the time of the backup.",
-    "keep the password of the etcd user `root` together with the backup",
-)
-CONSISTENT_INDEX_MISSING = findings.declare(
-    "consistent-index-missing",
-    Severity.WARNING,
-    "The file does not contain the index of the last raft entry that etcd applied, so etcd would apply the entries of its "
-    "write-ahead log a second time.",
-    "restore the file with `backstay snapshot restore FILE`, which writes a new index; do not copy the file into a data directory",
-)
-DOWNGRADE = findings.declare(
-    "downgrade-under-way",
-    Severity.NOTE,
-    "The cluster was being downgraded when the snapshot was saved.",
-    "nothing to do if you restore with backstay, which cancels the downgrade; on a running cluster, finish or cancel the "
-    "downgrade",
-)
-RELEASE_SUSPECT = findings.declare(
-    "release-suspect",
-    Severity.NOTE,
-    "etcd 3.5.0 to 3.5.2 can lose writes on one member in a crash. A check of this file alone cannot detect such a loss.",
-    "upgrade etcd. If the cluster still runs, check that all members have the same data before you restore this file: run `sudo "
-    "backstay doctor` on the host of a member",
-)
-
-VALUES_SEALED = findings.declare(
-    "values-sealed",
-    Severity.NOTE,
-    "`backstay serve --encryption-config` encrypted the values in this snapshot. You can restore the snapshot without the "
-    "encryption keys, but you need these keys to read the values.",
-    "keep the encryption keys as long as you keep this snapshot. To read a value, run `backstay get SOURCE KEY "
-    "--encryption-config FILE`",
-)
-SALVAGED = findings.declare(
-    "snapshot-salvaged",
-    Severity.WARNING,
-    "`backstay snapshot salvage` made this file from the readable parts of a damaged file. The result is consistent, but data may "
-    "be missing.",
-    "use a backup that passes `backstay snapshot verify BACKUP` without this warning; if there is none, check the content: "
-    "`backstay keys FILE`, `backstay kube get FILE pods -A`",
-)
 
 StoreCheck = Callable[[Inspection], Iterator[Finding]]
 

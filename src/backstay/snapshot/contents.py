@@ -8,8 +8,9 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from backstay.errors import FormatError, findings
-from backstay.errors.findings import Finding, FindingKind, Severity
+from backstay.errors import FormatError
+from backstay.errors.findings import Finding, FindingKind
+from backstay.findings.snapshots import ENTRY_INVALID, ENTRY_UNKNOWN
 from backstay.formats import membership, mvcc, schema
 from backstay.formats.encryption_metadata import decode_sealing_note
 from backstay.formats.membership import ConfState, Member
@@ -20,18 +21,6 @@ lazy from backstay.snapshot.opened import OpenedStore
 
 MAX_FINDINGS = 100
 
-ENTRY_INVALID = findings.declare(
-    "entry-invalid",
-    Severity.ERROR,
-    "An entry with data about the cluster (a lease, a member, an alarm, a user ...) cannot be decoded.",
-    "use another copy of this file; backstay does not restore this one",
-)
-ENTRY_UNKNOWN = findings.declare(
-    "entry-unknown",
-    Severity.NOTE,
-    "The database's bucket `meta`, `auth` or `cluster` has an entry that is unknown to etcd 3.7 and older.",
-    "nothing to do if a newer etcd or another program wrote this file; otherwise compare the file with another copy",
-)
 _VERSION = re.compile(rb"\d+\.\d+\.\d+", re.ASCII)
 
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from backstay.errors.findings import Finding, Severity
 from backstay.snapshot.inspection import Inspection, Trailer
 from backstay.text.values import size_text
+lazy from backstay.findings.snapshots import TRAILER_MISSING, TRAILER_WRONG
 lazy from backstay.snapshot.consistency import check_schema
-lazy from backstay.snapshot.verify import TRAILER_MISSING, TRAILER_WRONG
 
 # The versions that etcd's parser accepts: three numbers without leading signs, then pre-release and build.
 _SEMANTIC_VERSION = re.compile(r"\d+\.\d+\.\d+(?:-[0-9A-Za-z.-]+)?(?:\+[0-9A-Za-z.-]+)?", re.ASCII)

@@ -15,8 +15,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum
 
-from backstay.errors import FormatError, findings
+from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
+from backstay.findings.snapshots import REBUILD_DIFFERS, SIZE_ODD, TRAILER_MISSING, TRAILER_WRONG
 from backstay.formats import schema
 from backstay.formats.hashkv import CURRENT_RULE, HashFeed
 from backstay.formats.record_scan import KeyspaceSurvey
@@ -26,34 +27,6 @@ from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.rebuild import rebuild
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import compaction_text, size_text
-
-TRAILER_MISSING = findings.declare(
-    "snapshot-trailer-missing",
-    Severity.WARNING,
-    "The file has no SHA-256 at its end, so backstay cannot check whether the file has changed since it was saved. It is a "
-    "copy of `member/snap/db`, or an incomplete snapshot.",
-    "use a file from `backstay snapshot save FILE` if you have one; if this file is a complete copy of `member/snap/db`, you "
-    "can restore it with `--skip-hash-check`",
-)
-TRAILER_WRONG = findings.declare(
-    "snapshot-trailer-wrong",
-    Severity.ERROR,
-    "The SHA-256 at the end of the file is wrong: the file has changed since it was saved.",
-    "use another copy of this snapshot",
-)
-SIZE_ODD = findings.declare(
-    "snapshot-size-odd",
-    Severity.WARNING,
-    "The file has unknown bytes between the database and the SHA-256. `snapshot save` never writes such a file.",
-    "find out which program wrote or changed this file, before you restore it",
-)
-REBUILD_DIFFERS = findings.declare(
-    "rebuild-differs",
-    Severity.ERROR,
-    "As a test, backstay built a new database from this file, but the content of the new database differs from that of the "
-    "file.",
-    "do not restore this file; report a bug in backstay, with the file if you may share it",
-)
 
 
 class Level(IntEnum):

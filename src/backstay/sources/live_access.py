@@ -6,31 +6,17 @@ permissions of these roles.
 
 import json
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import PermissionType
 from backstay.etcd.messages.transactions import FROM_KEY
 from backstay.etcd.metrics_page import read_page
+from backstay.findings.snapshots import KEYS_OF_V2, KEYS_WITHHELD
 from backstay.sources.key_text import key_text
 from backstay.store.key_ranges import KeyRange, RangeSet, key_range
 from backstay.text.values import after_prefix
 
 _MOST_NAMED = 5
-
-KEYS_WITHHELD = declare(
-    "keys-withheld",
-    Severity.WARNING,
-    "The etcd user may read only some keys, so the others are missing in the result.",
-    "to read all keys, use --user to specify a user who has the role root",
-)
-KEYS_OF_V2 = declare(
-    "keys-of-v2",
-    Severity.WARNING,
-    "The etcd also has keys that clients wrote with the API v2. etcd stores these keys separately, so neither a backup nor "
-    "`etcdctl snapshot save` includes them.",
-    "list the keys with `ETCDCTL_API=2 etcdctl ls -r /` (etcdctl 3.5 or older), and change the programs that use them to the "
-    "API v3",
-)
 
 
 def readable_ranges(client: Client) -> tuple[KeyRange, ...]:

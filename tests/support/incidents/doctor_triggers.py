@@ -8,7 +8,6 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 from backstay import errors
-from backstay.backups.agent.status_findings import ATTEMPT_FAILED
 from backstay.backups.folder.survey import Outcome, SnapshotFile, Survey
 from backstay.backups.folder.timestamps import TimeSource
 from backstay.cluster.peer_handshake import FailedHandshake, Fault
@@ -34,14 +33,15 @@ from backstay.errors.unknown import Unknown
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import Alarm, AlarmType, Header
+from backstay.findings.backup_contents import HISTORY_BREAK
+from backstay.findings.backups import ATTEMPT_FAILED
+from backstay.findings.doctor_host import INSTALLATION_UNREADABLE
 from backstay.formats.membership import Member as RaftMember
 from backstay.formats.wal import Metadata
 from backstay.history.fingerprint import Fingerprint
-from backstay.history.holds import HISTORY_BREAK
 from backstay.host import ClockState, Connection, Listener, LockHolder, Process
 from backstay.host.discovery import Discovery, Installation, InstallationKind, KubernetesServer
 from backstay.host.discovery.installation import StaticPod
-from backstay.host.discovery.search import INSTALLATION_UNREADABLE
 from backstay.host.member.processes import RemovedFile
 from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.survivors import LogEnd

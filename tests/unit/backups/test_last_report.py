@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
-from backstay.backups.assessment.findings import BACKUP_UNREADABLE
 from backstay.backups.assessment.last_report import AssessmentReport, read_report, save_report
 from backstay.errors.known_values import Shell, typed_in
 from backstay.errors.suggest import advice
+from backstay.findings.backup_contents import BACKUP_UNREADABLE
 
 
 def test_the_advice_of_a_unit_is_written_for_the_shell_of_its_reader(tmp_path: Path) -> None:

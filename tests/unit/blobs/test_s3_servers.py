@@ -19,12 +19,13 @@ from cryptography.x509.oid import NameOID
 
 from backstay import errors
 from backstay.blobs import open_store
-from backstay.blobs.capability_probe import STORE_OVERWRITES, probe
+from backstay.blobs.capability_probe import probe
 from backstay.blobs.interface import Answer, lifecycle_of, read_all
 from backstay.crypto.key_services.aws_kms import AwsKms
 from backstay.crypto.key_slots import SlotContext
 from backstay.crypto.object_encryption import EpochId
 from backstay.errors import BackstayError, ErrorKind
+from backstay.findings.repositories import STORE_OVERWRITES
 from backstay.https.aws_credentials import AwsCredentials, NoCredentials
 from backstay.https.connection import HttpResponse
 from backstay.runtime.clock import SystemClock

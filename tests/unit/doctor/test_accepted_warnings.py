@@ -4,17 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from backstay.cli.commands.explain.finding_modules import load_findings
 from backstay.doctor.accepted_warnings import NEVER_ACCEPTED
 from backstay.doctor.checks import ALL
 from backstay.doctor.diagnosis import diagnose_with
-from backstay.errors.findings import Severity, catalogue, worst
+from backstay.errors.findings import Severity, worst
+from backstay.findings.catalogue import catalogue
 from tests.support.incidents.doctor_triggers import TRIGGERS
 from tests.unit.doctor.healthy import facts
 
 
 def test_the_codes_that_are_never_accepted_exist() -> None:
-    load_findings()
     assert {code for codes in NEVER_ACCEPTED.values() for code in codes} <= catalogue().keys()
 
 
@@ -34,7 +33,6 @@ def test_a_failed_backup_stays_although_doctor_shows_it_as_a_warning(code: str) 
 
 @pytest.mark.parametrize("code", ["backup-uncompared", "archive-gap", "mount-silent"])
 def test_lost_data_and_a_place_that_was_not_examined_forbid_an_all_clear(code: str) -> None:
-    load_findings()
     troubled = facts(backup_troubles=(catalogue()[code].at("far", "something is missing", remedy="look for it"),))
     assert [finding.code for finding in diagnose_with(ALL, troubled, [code]).findings] == [code]
 

@@ -11,7 +11,7 @@ from backstay import errors
 from backstay.doctor.facts import Facts, Refusal
 from backstay.doctor.probes.preflight import refusal_of_recover
 from backstay.doctor.rules import RULES
-from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
+from backstay.findings.etcd_files import DIRECTORY_NO_MEMBER
 from backstay.host import LocalHost, UnitState
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import discover

@@ -11,36 +11,24 @@ from backstay.doctor import checks, rule, rules, signatures, subjects
 from backstay.doctor.diagnosis import diagnose, run_checks
 from backstay.doctor.facts import BackupFacts, Facts, History
 from backstay.doctor.subjects import quota, releases
-from backstay.errors import findings
 from backstay.errors.findings import FindingKind, Severity
 from backstay.errors.unknown import Unknown
+from backstay.findings import doctor_cluster, doctor_control_plane, doctor_host, doctor_storage
 from backstay.host import Listener
 from backstay.host.discovery import InstallationKind
 from tests.support.incidents.doctor_triggers import HOUR, OTHER_URL, TRIGGERS, backups, codes
 from tests.unit.doctor import healthy
 from tests.unit.doctor.healthy import DISK, INSTALLATION, NOW, URL, facts, hashed, health, live
 
-OF_FILES = {
-    "alarm-inside",
-    "attempt-failed",
-    "database-behind-snapshot",
-    "directory-no-member",
-    "directory-proxy",
-    "log-damaged",
-    "values-sealed",
-}
-"""Findings about files that doctor passes on, and tests elsewhere trigger."""
 OF_THE_VERDICT = "not-healthy"
 """No check reports it: test_all_clear.py triggers it."""
 
 
 def declared() -> set[str]:
-    """The codes of every finding that a module of doctor declares."""
-    names = [f"{subjects.__name__}.{each.name}" for each in pkgutil.iter_modules(subjects.__path__)]
-    modules = [importlib.import_module(name) for name in [*names, signatures.__name__]]
-    kinds = {each for module in modules for each in vars(module).values() if isinstance(each, FindingKind)}
-    doctors_own = findings.catalogue()
-    return {kind.code for kind in kinds if doctors_own[kind.code] is kind} - OF_FILES - {OF_THE_VERDICT}
+    """The codes that doctor's checks report. The search for the installation has its own tests."""
+    modules = (doctor_cluster, doctor_control_plane, doctor_host, doctor_storage)
+    codes = {each.code for module in modules for each in vars(module).values() if isinstance(each, FindingKind)}
+    return (codes | {"history-break"}) - {OF_THE_VERDICT, "installation-unreadable"}
 
 
 def test_a_healthy_host_has_no_findings() -> None:

@@ -14,7 +14,8 @@ from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.recovery import restore_alone
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import EndpointHealth
-from backstay.history.holds import HISTORY_BREAK, KeptBackup, LossFinding
+from backstay.findings.backup_contents import HISTORY_BREAK
+from backstay.history.holds import KeptBackup, LossFinding
 from backstay.host.discovery import InstallationKind
 from backstay.host.logs import parse_log
 from backstay.text.values import MemberId

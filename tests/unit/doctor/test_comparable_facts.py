@@ -14,7 +14,6 @@ from backstay.doctor.diagnosis import diagnose_with
 from backstay.doctor.facts import Facts
 from backstay.doctor.sheet.cells import Cell, FactSheet, Row
 from backstay.doctor.sheet.collector import sheet_of
-from backstay.doctor.subjects.network import OPEN_CLIENT_PORT
 from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.counters import Counters
 from backstay.doctor.vitals.episodes import Course
@@ -22,6 +21,7 @@ from backstay.doctor.vitals.load import load_of
 from backstay.doctor.vitals.member import Vitals
 from backstay.errors.findings import Severity
 from backstay.etcd.metrics_page import Metrics
+from backstay.findings.doctor_cluster import OPEN_CLIENT_PORT
 from backstay.remote.diagnosis import SERVES, ClusterDiagnosis, HostDiagnosis
 from backstay.remote.statefulset.pod_facts import _last_warning
 from backstay.verdict.state import MemberState, Status

@@ -9,19 +9,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay.backups.agent.alert_receivers import Receiver, read_receiver, read_receivers
-from backstay.errors.findings import Finding, Route, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.backups import ALERT_UNRESOLVED
 from backstay.runtime.small_files import read_small
 from backstay.text.file_references import referenced_file
-
-ALERT_UNRESOLVED = declare(
-    "alert-unresolved",
-    Severity.WARNING,
-    "`alert` in backstay.toml refers to a file that is missing or does not contain a valid receiver. Backups continue, but that "
-    "receiver does not get any alerts.",
-    "write the webhook URL to that file, with mode 0600, and run `sudo backstay config check --test-alert`. For a CronJob, "
-    "create the Secret that `backstay deploy cronjob` or the Helm chart describes",
-    Route(is_urgent=True, is_immediate=True),
-)
 
 
 class Unresolved(NamedTuple):

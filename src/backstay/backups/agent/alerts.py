@@ -22,11 +22,11 @@ from backstay.backups.agent.alert_receivers import Receiver, Service
 from backstay.backups.agent.destination import NO_DRILL_CODES
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
-from backstay.backups.agent.status_findings import CHANGES_UNSAVED
 from backstay.durable import Disk
 from backstay.durable.notes import read_note, write_note
 from backstay.durable.state_directory import ClusterDirectory, StateDirectory
 from backstay.errors.suggest import OWN, decode_advice, encode_advice, suggest
+from backstay.findings.backups import CHANGES_UNSAVED
 from backstay.text.typed_json import from_json, to_json
 
 _log = logging.getLogger(__name__)

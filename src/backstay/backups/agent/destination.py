@@ -14,26 +14,14 @@ from datetime import datetime, timedelta
 from typing import Protocol
 
 from backstay import errors
-from backstay.backups.plain.vanished_backups import POINTS_VANISHED
-from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.errors.findings import Finding, Severity
+from backstay.findings.backups import POINTS_VANISHED
 from backstay.formats.assessment import Assessment
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.record.entries import Entry
 lazy from backstay.backups.create.create import BackupReport
 lazy from backstay.repository.lineage.manifest import Manifest, PointFacts
 
-POINTS_DISPUTED = declare(
-    "points-disputed",
-    Severity.WARNING,
-    "A host has marked backups for deletion, although the retention rules say to keep them. Their files still exist, and "
-    "scheduled runs do not delete them.",
-    "to keep the backups, run `backstay retention undelete REPO --all --reason TEXT`. If a person has deleted them, confirm "
-    "that with `backstay delete REPO BACKUP` on this host. Or shorten the retention in backstay.toml. "
-    "`backstay list REPO --expired` shows which host marked the backups. If nobody can explain why the host did "
-    "that, somebody may have stolen the host's key. In that case, revoke the key with `backstay revoke REPO HOST --root-key KIT`, "
-    "where KIT is the recovery kit",
-    Route(Alert.RETENTION, explained_by=(Alert.RETENTION,), is_in_storage=True),
-)
 LARGEST_LOSS = 0.2
 """The largest share of points that may disappear between two runs without a finding."""
 

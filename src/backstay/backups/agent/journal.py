@@ -18,11 +18,11 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.backups.agent.status_findings import VERIFICATION_FAILED
 from backstay.backups.create.host_state import lock_file
 from backstay.durable import Disk, rewrite, translated, write_durable
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import advice
+from backstay.findings.backups import VERIFICATION_FAILED
 from backstay.policy.schedule import RECENT_RUNS, Run
 from backstay.runtime import file_status
 

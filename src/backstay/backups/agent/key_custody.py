@@ -17,7 +17,6 @@ from pathlib import Path
 from backstay import errors
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
-from backstay.errors.findings import Route, Severity, declare
 from backstay.runtime import file_status
 from backstay.text.typed_json import from_json, to_json
 
@@ -26,18 +25,6 @@ GRACE_PERIOD = timedelta(days=1)
 """The time that an operator has to move new keys off the host."""
 _FILE = "file-"
 _TESTED = "tested-"
-
-ACKNOWLEDGE = 'add "keys-on-host" to `accept_warnings` in backstay.toml'
-KEYS_ON_HOST = declare(
-    "keys-on-host",
-    Severity.WARNING,
-    "The recovery kit or operator.key is on the host that is backed up, and no copy of the current keys has been tested. If the "
-    "host is lost, the backups may be unreadable. This is a note during the first day after set-up, and after a copy has been "
-    "tested. Deleting the files does not clear the warning.",
-    "copy the keys to another machine, and test the copy by pasting or piping it into `sudo backstay recipient test --identity -` "
-    f"on this host. Only then delete the originals. To acknowledge the risk instead, {ACKNOWLEDGE}",
-    Route(is_immediate=True),
-)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,9 +3,10 @@
 from collections.abc import Mapping, Sequence
 
 from backstay.backups.agent.destination import CopyState
-from backstay.backups.assessment.findings import BACKUP_DIVERGED, describe
+from backstay.backups.assessment.findings import describe
 from backstay.backups.assessment.last_report import AssessmentReport, warnings_about
 from backstay.errors.findings import Finding
+from backstay.findings.backup_contents import BACKUP_DIVERGED
 
 
 def assessment_findings(

@@ -28,11 +28,12 @@ from backstay.backups.plain.origin import Origin
 from backstay.backups.plain.upload import pack
 from backstay.backups.plain.vanished_backups import vanished_findings
 from backstay.backups.retention.confirmed_marks import confirmed_marks
-from backstay.backups.retention.sweep import DELETION_REFUSED
 from backstay.backups.room.spare_room import require_spare_room_for_file
 from backstay.durable import Disk
 from backstay.durable.nameless_file import NamelessFile
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.backups import PLAIN_COPY_BAD
+from backstay.findings.repositories import DELETION_REFUSED
 from backstay.history.breaks import with_evidence
 from backstay.history.holds import warnings_among
 from backstay.history.key_loss import KeyCount
@@ -45,13 +46,6 @@ lazy from backstay.backups.create.live_snapshot import ReadCluster
 
 _LOOKED_AT = 100
 """How many records are read at most to find a recent backup of another host."""
-
-PLAIN_COPY_BAD = declare(
-    "plain-copy-bad",
-    Severity.ERROR,
-    "A backup file is damaged: its size or SHA-256 differs from the values in the .json file beside it.",
-    "restore another backup instead; find out what changed the file, then delete the file yourself",
-)
 
 
 @dataclass(frozen=True, slots=True)

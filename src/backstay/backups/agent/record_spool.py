@@ -13,9 +13,9 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import AgentReport
-from backstay.backups.agent.status_findings import RUN_KILLED
 from backstay.durable import Disk, rewrite
 from backstay.durable.state_directory import StateDirectory
+from backstay.findings.backups import RUN_KILLED
 from backstay.repository.document_fields import NEWEST_FORMAT, Fields
 from backstay.repository.record.entries import STALE, Entry, Kind, decode_entry, encode_entry
 from backstay.repository.record.events import record

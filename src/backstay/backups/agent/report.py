@@ -6,12 +6,23 @@ from datetime import datetime, timedelta
 from enum import Enum
 from itertools import groupby
 
-from backstay.backups.agent import status_findings as verdict
 from backstay.backups.agent.gaps import Promises, Span, find_spans, spans_until
 from backstay.backups.agent.status import ClusterStatus
-from backstay.errors.findings import Finding, Severity, catalogue
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
-from backstay.history.holds import HISTORY_BREAK
+from backstay.findings.backup_contents import HISTORY_BREAK
+from backstay.findings.backups import (
+    ATTEMPT_FAILED,
+    COPIES_MISSING,
+    COPY_BEHIND,
+    COPY_UNREACHABLE,
+    DRILL_FAILED,
+    NOTHING_SAVED,
+    RPO_BREACHED,
+    RTO_BREACHED,
+    RUN_KILLED,
+)
+from backstay.findings.catalogue import catalogue
 from backstay.repository.record.entries import OK, WRITTEN_OFF, Entry, Kind, Promise
 from backstay.repository.record.segments import Record
 
@@ -23,15 +34,15 @@ _WITH_OWN_EVENT = frozenset(
     kind.code
     for kind in (
         HISTORY_BREAK,
-        verdict.ATTEMPT_FAILED,
-        verdict.COPIES_MISSING,
-        verdict.COPY_BEHIND,
-        verdict.COPY_UNREACHABLE,
-        verdict.DRILL_FAILED,
-        verdict.NOTHING_SAVED,
-        verdict.RPO_BREACHED,
-        verdict.RTO_BREACHED,
-        verdict.RUN_KILLED,
+        ATTEMPT_FAILED,
+        COPIES_MISSING,
+        COPY_BEHIND,
+        COPY_UNREACHABLE,
+        DRILL_FAILED,
+        NOTHING_SAVED,
+        RPO_BREACHED,
+        RTO_BREACHED,
+        RUN_KILLED,
     )
 )
 """The troubles in recorded verdicts that the other entries already show."""
@@ -191,7 +202,7 @@ def make_report(
 
 def with_recorded_troubles(status: ClusterStatus, checked: Entry) -> ClusterStatus:
     """`status`, for which only the newest backups were read, with the troubles of the recorded verdict `checked`."""
-    present = {finding.code for finding in status.findings} | {verdict.RPO_BREACHED.code, verdict.NOTHING_SAVED.code}
+    present = {finding.code for finding in status.findings} | {RPO_BREACHED.code, NOTHING_SAVED.code}
     kinds = catalogue()
     findings = (
         Finding(

@@ -8,15 +8,19 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.report import Event, EventKind, Report
-from backstay.backups.agent.scheduled_retention import RETENTION_WAITS
-from backstay.backups.agent.status_findings import DELETION_OVERDUE, DRILL_OVERDUE, RTO_UNMEASURED
 from backstay.backups.agent.status_summary import headline_of, retirement_text, summary, trouble_phrase
 from backstay.backups.agent.troubles import INTERRUPTED
-from backstay.backups.plain.vanished_backups import POINTS_VANISHED
-from backstay.backups.retention.sweep import DELETION_REFUSED
-from backstay.errors.findings import catalogue
+from backstay.findings.backups import (
+    DELETION_OVERDUE,
+    DRILL_OVERDUE,
+    POINTS_DISPUTED,
+    POINTS_VANISHED,
+    RETENTION_WAITS,
+    RTO_UNMEASURED,
+)
+from backstay.findings.catalogue import catalogue
+from backstay.findings.repositories import DELETION_REFUSED
 from backstay.formats.break_kind import BreakKind
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Kind, Promise

@@ -15,7 +15,6 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.copy_state import Upkeep
 from backstay.backups.agent.destination import (
-    POINTS_DISPUTED,
     CheckResult,
     CopyState,
     ExtraBackup,
@@ -49,6 +48,8 @@ from backstay.backups.room.spare_room import require_spare_room
 from backstay.blobs.capability_probe import lifecycle_findings
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
+from backstay.findings.backups import POINTS_DISPUTED
+from backstay.findings.repositories import NAME_SHARED
 from backstay.history.break_holds import unheld_findings
 from backstay.history.breaks import with_evidence
 from backstay.history.key_loss import KeyCount
@@ -74,7 +75,7 @@ from backstay.repository.notes.verification_results import (
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import damaged_points
 from backstay.repository.points.extra_backups import tagged_as_extra
-from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
+from backstay.repository.points.name_conflicts import conflicting_clusters
 from backstay.repository.record.entries import Entry
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Documents, Entropy, Repository

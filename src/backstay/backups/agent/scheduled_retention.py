@@ -20,7 +20,8 @@ from backstay.backups.retention.mark import apply, undelete
 from backstay.backups.retention.plan import make_plan
 from backstay.crypto.object_encryption import EpochKey
 from backstay.crypto.signatures import SigningKey
-from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.backups import RETENTION_WAITS
 from backstay.policy.retention.policy import Policy
 from backstay.repository.lineage.catalogue import Catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
@@ -31,15 +32,6 @@ from backstay.repository.retention.pins import pinned_points
 from backstay.runtime.clock import Clock
 from backstay.telemetry import Progress
 
-RETENTION_WAITS = declare(
-    "retention-waits",
-    Severity.WARNING,
-    "backstay did not mark old backups for deletion, because a safety check failed, and a person must confirm the plan. This is "
-    "normal for the first deletion after you have shortened the retention.",
-    "read the output of `backstay retention plan REPO`; if these backups may be deleted, run `backstay retention "
-    "apply REPO --plan HASH` with the hash from that output, and with --allow CHECK for each safety check that failed",
-    Route(Alert.RETENTION),
-)
 _log = logging.getLogger(__name__)
 HEAD_LEVEL = "intact"
 """The level that the newest point needs before older ones are marked. An agent has no identity, so it cannot verify more."""

@@ -9,8 +9,8 @@ from backstay import errors
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.status import ARCHIVE_PAUSE
-from backstay.backups.agent.status_findings import ARCHIVE_BEHIND
 from backstay.backups.archive.status_files import present_problems, read_reports
+from backstay.findings.backups import ARCHIVE_BEHIND
 from backstay.runtime.workers import outcome
 
 

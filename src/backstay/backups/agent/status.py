@@ -14,13 +14,22 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.backups.agent import unsaved_changes
 from backstay.backups.agent.auth_changes import AuthChange, auth_findings, unsaved_change
-from backstay.backups.agent.destination import NO_DRILL_CODES, POINTS_DISPUTED, CopyState, Verified
+from backstay.backups.agent.destination import NO_DRILL_CODES, CopyState, Verified
 from backstay.backups.agent.etcd_health import EtcdHealth, recorded_outage
 from backstay.backups.agent.gaps import deadline_after_change
 from backstay.backups.agent.last_assessments import assessment_findings, describe_newest, divergence_findings
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
 from backstay.backups.agent.problems import Problem
-from backstay.backups.agent.status_findings import (
+from backstay.backups.agent.undelivered_alerts import UndeliveredAlert
+from backstay.backups.archive.status_files import ArchiveReport
+from backstay.backups.assessment.last_report import AssessmentReport
+from backstay.backups.deletions.summary import DeletionSummary
+from backstay.errors import ExitStatus
+from backstay.errors.findings import Finding, Severity
+from backstay.errors.known_values import known
+from backstay.errors.suggest import advice
+from backstay.findings.backup_contents import HISTORY_BREAK
+from backstay.findings.backups import (
     ADD_MAINTAIN,
     ARCHIVE_BEHIND,
     ARCHIVE_FAILING,
@@ -39,6 +48,7 @@ from backstay.backups.agent.status_findings import (
     DRILL_FAILED,
     DRILL_OVERDUE,
     NOTHING_SAVED,
+    POINTS_DISPUTED,
     RPO_BREACHED,
     RTO_BREACHED,
     RTO_UNMEASURED,
@@ -47,19 +57,11 @@ from backstay.backups.agent.status_findings import (
     VERIFICATION_FAILED,
     VERIFICATION_OLD,
 )
-from backstay.backups.agent.undelivered_alerts import UndeliveredAlert
-from backstay.backups.archive.status_files import ArchiveReport
-from backstay.backups.assessment.last_report import AssessmentReport
-from backstay.backups.deletions.summary import DeletionSummary
-from backstay.errors import ExitStatus
-from backstay.errors.findings import Finding, Severity
-from backstay.errors.known_values import known
-from backstay.errors.suggest import advice
+from backstay.findings.repositories import NAME_SHARED
 from backstay.history.events import Event, find_events
-from backstay.history.holds import HISTORY_BREAK, Suspicion
+from backstay.history.holds import Suspicion
 from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
-from backstay.repository.points.name_conflicts import NAME_SHARED
 from backstay.repository.record.entries import OK, RETIRED, STALE, Entry, Kind
 from backstay.text.values import span_text
 

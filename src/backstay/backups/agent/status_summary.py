@@ -4,43 +4,66 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from backstay import errors
-from backstay.backups.agent import status_findings as verdict
-from backstay.backups.agent.destination import POINTS_DISPUTED
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.assessment.findings import BACKUP_DIVERGED, BACKUP_INCOMPLETE, BACKUP_UNREADABLE
-from backstay.history.findings import BACKUP_UNCOMPARED
-from backstay.history.holds import HISTORY_BREAK, Suspicion
-from backstay.repository.points.name_conflicts import NAME_SHARED
+from backstay.findings.backup_contents import (
+    BACKUP_DIVERGED,
+    BACKUP_INCOMPLETE,
+    BACKUP_UNCOMPARED,
+    BACKUP_UNREADABLE,
+    HISTORY_BREAK,
+    SNAPSHOT_STALE,
+)
+from backstay.findings.backups import (
+    ARCHIVE_BEHIND,
+    ARCHIVE_FAILING,
+    ARCHIVE_GAP,
+    ATTEMPT_FAILED,
+    BACKUP_IN_FUTURE,
+    CHANGES_UNSAVED,
+    COPY_BEHIND,
+    COPY_TAMPERED,
+    DELETION_OVERDUE,
+    DRILL_FAILED,
+    DRILL_OVERDUE,
+    NOTHING_SAVED,
+    POINTS_DISPUTED,
+    RPO_BREACHED,
+    RTO_BREACHED,
+    RTO_UNMEASURED,
+    VERIFICATION_FAILED,
+    VERIFICATION_OLD,
+)
+from backstay.findings.repositories import NAME_SHARED
+from backstay.history.holds import Suspicion
 from backstay.repository.record.entries import Entry
-from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.text.plural import plural
 from backstay.text.times import day_text, moment_text
 
 _PHRASES = {
     HISTORY_BREAK.code: "etcd has lost data",
     BACKUP_UNCOMPARED.code: "a backup in {} was not compared with the later ones",
-    verdict.BACKUP_IN_FUTURE.code: "the last backup in {} is dated in the future",
+    BACKUP_IN_FUTURE.code: "the last backup in {} is dated in the future",
     SNAPSHOT_STALE.code: "the last backup may lack the newest writes",
     BACKUP_UNREADABLE.code: "the last backup cannot decrypt its own values",
     BACKUP_DIVERGED.code: "the last backup came from a member with different data",
     BACKUP_INCOMPLETE.code: "the last backup lacks a file",
     NAME_SHARED.code: "two clusters have this name in {}",
     POINTS_DISPUTED.code: "backups in {} were wrongly marked for deletion",
-    verdict.ARCHIVE_BEHIND.code: "the archive in {} is behind",
-    verdict.ARCHIVE_FAILING.code: "the archive in {} fails",
-    verdict.ARCHIVE_GAP.code: "the archive in {} has a gap",
-    verdict.ATTEMPT_FAILED.code: "the last attempt failed",
-    verdict.CHANGES_UNSAVED.code: "the changes are not saved",
-    verdict.COPY_BEHIND.code: "{} lacks the newest backup",
-    verdict.COPY_TAMPERED.code: "{} is damaged, or was changed",
-    verdict.DELETION_OVERDUE.code: "nobody deletes the expired backups in {}",
-    verdict.DRILL_FAILED.code: "the last drill from {} failed",
-    verdict.DRILL_OVERDUE.code: "the drills have stopped",
-    verdict.NOTHING_SAVED.code: "there is no backup",
-    verdict.RTO_BREACHED.code: "a restore takes longer than promised",
-    verdict.RTO_UNMEASURED.code: "no drill has restored a backup",
-    verdict.VERIFICATION_FAILED.code: "a backup in {} is damaged",
-    verdict.VERIFICATION_OLD.code: "the backups in {} are not verified",
+    ARCHIVE_BEHIND.code: "the archive in {} is behind",
+    ARCHIVE_FAILING.code: "the archive in {} fails",
+    ARCHIVE_GAP.code: "the archive in {} has a gap",
+    ATTEMPT_FAILED.code: "the last attempt failed",
+    CHANGES_UNSAVED.code: "the changes are not saved",
+    COPY_BEHIND.code: "{} lacks the newest backup",
+    COPY_TAMPERED.code: "{} is damaged, or was changed",
+    DELETION_OVERDUE.code: "nobody deletes the expired backups in {}",
+    DRILL_FAILED.code: "the last drill from {} failed",
+    DRILL_OVERDUE.code: "the drills have stopped",
+    NOTHING_SAVED.code: "there is no backup",
+    RTO_BREACHED.code: "a restore takes longer than promised",
+    RTO_UNMEASURED.code: "no drill has restored a backup",
+    VERIFICATION_FAILED.code: "a backup in {} is damaged",
+    VERIFICATION_OLD.code: "the backups in {} are not verified",
 }
 
 
@@ -51,7 +74,7 @@ def needs_attention(status: ClusterStatus) -> bool:
 
 def is_unconfirmed(status: ClusterStatus) -> bool:
     """Check whether the saved changes are old, and this machine cannot tell an idle etcd from a timer that has stopped."""
-    is_reported = any(finding.code == verdict.CHANGES_UNSAVED.code for finding in status.findings)
+    is_reported = any(finding.code == CHANGES_UNSAVED.code for finding in status.findings)
     return status.has_old_changes and not (is_reported or status.troubles or status.retired)
 
 
@@ -94,11 +117,11 @@ def summary(status: ClusterStatus) -> str:
         return event.what(with_names=False)
     if isinstance(worst, Suspicion):
         return "much was deleted"
-    if worst.code == verdict.RPO_BREACHED.code and status.newest is not None:
+    if worst.code == RPO_BREACHED.code and status.newest is not None:
         is_today = status.newest.date() == status.now.date()
         return f"no backup since {(moment_text if is_today else day_text)(status.newest, status.now)}"
     copy = next((copy for copy in status.copies if copy.name == worst.subject), None)
-    if copy is not None and copy.failure is not None and worst.code != verdict.COPY_TAMPERED.code:
+    if copy is not None and copy.failure is not None and worst.code != COPY_TAMPERED.code:
         is_absent = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent)
         question = f": is {copy.location} mounted?" if is_absent and copy.location.startswith("/") else ""
         return f"{copy.name} cannot be reached{question}"

@@ -9,15 +9,6 @@ from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 
-import backstay.backups.agent.alert_references
-import backstay.backups.agent.key_custody
-import backstay.backups.agent.scheduled_retention
-import backstay.backups.assessment.findings
-
-# A stored problem has only its code, so each finding with a route must be declared.
-import backstay.backups.companions.collect
-import backstay.backups.create.create
-import backstay.snapshot.stale_snapshot  # noqa: F401
 from backstay import errors
 from backstay.backups.agent.alerts import (
     BACKUPS,
@@ -36,17 +27,11 @@ from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.agent.status_findings import (
-    CHANGES_UNSAVED,
-    HOST_SILENT,
-    REVOKE_SILENT,
-    RTO_BREACHED,
-    RUN_KILLED,
-    UNIT_FAILED,
-)
-from backstay.backups.retention.sweep import DELETION_REFUSED
-from backstay.errors.findings import Alert, Finding, Severity, route_of
+from backstay.errors.findings import Alert, Finding, Severity
 from backstay.errors.suggest import OWN, advice, suggest
+from backstay.findings.backups import CHANGES_UNSAVED, HOST_SILENT, REVOKE_SILENT, RTO_BREACHED, RUN_KILLED, UNIT_FAILED
+from backstay.findings.catalogue import route_of
+from backstay.findings.repositories import DELETION_REFUSED
 from backstay.history.events import find_events
 from backstay.repository.notes.turns import Heartbeat
 from backstay.snapshot.verify import Level

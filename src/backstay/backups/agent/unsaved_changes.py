@@ -6,9 +6,9 @@ Only a host that runs the timer can tell an archive that has stopped from an etc
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime, timedelta
 
-from backstay.backups.agent.status_findings import CHANGES_UNSAVED
 from backstay.backups.archive.status_files import ArchiveReport
 from backstay.errors.findings import Finding
+from backstay.findings.backups import CHANGES_UNSAVED
 from backstay.text.plural import enumerated
 from backstay.text.times import moment_text
 

@@ -13,9 +13,10 @@ from backstay.repository.points.companions import CompanionFile, CompanionSet
 from backstay.runtime.clock import SystemClock
 lazy from backstay.backups.assessment.lost_files import find_lost, lost_findings
 lazy from backstay.backups.assessment.readable import Readable, check_readable
-lazy from backstay.backups.companions.gaps import COMPANIONS_NOT_CONFIGURED, gaps
+lazy from backstay.backups.companions.gaps import gaps
 lazy from backstay.backups.companions.usable import usable_files
 lazy from backstay.backups.create.live_snapshot import BackupSource
+lazy from backstay.findings.backup_contents import COMPANIONS_NOT_CONFIGURED
 lazy from backstay.snapshot.opened import OpenedStore
 lazy from backstay.snapshot.restore.source_check import find_kubernetes_prefix
 

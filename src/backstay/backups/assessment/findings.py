@@ -1,41 +1,10 @@
 """An `Assessment` in words."""
 
-from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
+from backstay.findings.backup_contents import BACKUP_INCOMPLETE, BACKUP_UNREADABLE, SNAPSHOT_STALE
 from backstay.formats.assessment import Answer, Assessment
-from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.text.plural import plural
-
-_ASK_RUN = "run `backstay run --now` on the host that makes the backups: it makes a new one, or names what is missing"
-
-BACKUP_UNREADABLE = declare(
-    "backup-unreadable",
-    Severity.WARNING,
-    "An API server could not read all values of the backup with the EncryptionConfiguration that the backup has, or the backup "
-    "has none. A running API server may still have the key in its memory. The last readable backup does not expire.",
-    f"do not restart the API servers; {_ASK_RUN}",
-    Route(is_urgent=True),
-)
-BACKUP_INCOMPLETE = declare(
-    "backup-incomplete",
-    Severity.WARNING,
-    "The backup lacks a file that the control plane needs on a new machine.",
-    _ASK_RUN,
-    Route(explained_by=(Alert.PROMISES,)),
-)
-BACKUP_DIVERGED = declare(
-    "backup-diverged",
-    Severity.WARNING,
-    "The last backup came from a member whose data has since been found to differ from that of other members. So the backup may "
-    "have wrong values.",
-    "run `sudo backstay doctor` on a host of etcd; when the members agree again, make a new backup with `backstay run --now`",
-)
-KEYS_CHANGED = declare(
-    "keys-changed",
-    Severity.WARNING,
-    "The EncryptionConfiguration has changed since the last backup, so the archive may have values that no backup can decrypt.",
-    "run `backstay run --now`, or wait for the next run, which makes a backup by itself",
-)
 
 
 def findings_of(assessment: Assessment, subject: str) -> tuple[Finding, ...]:

@@ -8,11 +8,11 @@ from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime, timedelta
 
 from backstay.backups.assessment.last_report import AssessmentReport
-from backstay.backups.companions.collect import COMPANION_LEFT_OUT
 from backstay.backups.companions.paths import MANIFEST, SERVICE_ACCOUNT_KEYS, TOKEN, UsableFile
 from backstay.backups.companions.usable import is_usable, missing_files
 from backstay.backups.create.settings import BackupSettings
 from backstay.errors.findings import Finding
+from backstay.findings.backup_contents import COMPANION_LEFT_OUT
 from backstay.host.discovery import HostFiles
 from backstay.host.discovery.installation import CONTROL_PLANE
 

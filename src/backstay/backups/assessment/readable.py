@@ -10,11 +10,11 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.assessment.findings import BACKUP_UNREADABLE
 from backstay.backups.companions.paths import encryption_configurations, has_cluster_keys
 from backstay.backups.create.settings import BackupSettings
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
+from backstay.findings.backup_contents import BACKUP_UNREADABLE
 from backstay.formats.assessment import Answer
 from backstay.kube.encryption.readability import Outcome, Readability, ValueGroup, check_store
 from backstay.kube.keys import PREFIXES

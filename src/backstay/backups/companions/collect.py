@@ -16,35 +16,11 @@ from backstay import errors
 from backstay.backups.companions.paths import ENCRYPTION, LAYOUTS, OTHER
 from backstay.backups.companions.places import Place, needed_kinds, places_of
 from backstay.backups.companions.usable import is_truncated
-from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.backup_contents import COMPANION_LEFT_OUT, COMPANION_NOT_MOUNTED, LAYOUT_INCOMPLETE
 from backstay.host.discovery import EtcdHost, HostFiles, discover
 from backstay.repository.points.companions import LARGEST_FILE, Companion, CompanionFile, CompanionSet
 from backstay.runtime import file_status
-
-COMPANION_LEFT_OUT = declare(
-    "companion-left-out",
-    Severity.WARNING,
-    "A file that a restore of the control plane may need was not stored with the backup.",
-    "if the file is unreadable, allow the user who runs the backup to read it. If the file is too large, save a copy yourself. "
-    "If backstay runs in a pod that does not mount the file, add the file's path to `companions` in backstay.toml; then "
-    "repeat the `deploy` command that generated the manifests, and apply the new manifests",
-    Route(Alert.PROMISES, explained_by=(Alert.PROMISES,), is_in_storage=True),
-)
-LAYOUT_INCOMPLETE = declare(
-    "companions-incomplete",
-    Severity.WARNING,
-    "This host lacks files that a restore of the control plane needs, such as certificates, manifests or tokens.",
-    "run the backup on a control-plane node (in a container, mount the directories of the host); or correct the kind of "
-    f"installation in --with-companions, or in `companions` in backstay.toml. The kinds are {', '.join(LAYOUTS)}",
-    Route(Alert.PROMISES, explained_by=(Alert.PROMISES,), is_in_storage=True),
-)
-COMPANION_NOT_MOUNTED = declare(
-    "companion-not-mounted",
-    Severity.NOTE,
-    "backstay runs in a container that cannot see a file of a static pod, such as the settings of a load balancer. etcd and the "
-    "API server can be restored without it.",
-    "to store it too, add its path to `companions`, and deploy again",
-)
 
 MOST_FILES = 2000
 MOST_BYTES = 64 << 20

@@ -6,23 +6,10 @@ from pathlib import Path
 from backstay.backups.companions.collect import survey
 from backstay.backups.companions.paths import ENCRYPTION, PKI, TOKEN
 from backstay.backups.companions.places import keys_of, layout_of
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import share_an_endpoint
+from backstay.findings.backup_contents import AUTHORITY_KEY_ELSEWHERE, COMPANIONS_NOT_CONFIGURED
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
-
-COMPANIONS_NOT_CONFIGURED = declare(
-    "companions-not-configured",
-    Severity.WARNING,
-    "This host has keys or tokens that a restore of the cluster needs, but backstay.toml does not tell backstay to back them up.",
-    "in backstay.toml, add the kind of installation, such as kubeadm, to the cluster's `companions` list",
-)
-AUTHORITY_KEY_ELSEWHERE = declare(
-    "authority-key-elsewhere",
-    Severity.NOTE,
-    "The key of etcd's certificate authority is not beside its certificate, so backups may lack it. A restore works without the "
-    "key, but a new member needs a certificate that the key has signed.",
-    "keep a copy of the key in another safe place",
-)
 
 _SECRETS = (ENCRYPTION, TOKEN, PKI)
 """The kinds that nobody can create again, the most important first."""

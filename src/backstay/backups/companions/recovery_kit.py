@@ -10,8 +10,21 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from backstay.backups.companions.paths import ENCRYPTION, LAYOUTS, PKI, TOKEN
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
+from backstay.findings.backup_contents import (
+    KIT_COPIES_FEW,
+    KIT_ENCRYPTION_MISSING,
+    KIT_NEEDS_SERVICE,
+    KIT_NO_SLOT,
+    KIT_PKI_MISSING,
+    KIT_RELEASE_UNKNOWN,
+    KIT_SEALED,
+    KIT_SECOND_KEY,
+    KIT_STORE_KEY,
+    KIT_TOKEN_MISSING,
+    KIT_UNPROVEN,
+)
 from backstay.formats import mvcc
 from backstay.formats.assessment import Answer
 from backstay.formats.encryption_metadata import KEY_PREFIX, name_of
@@ -21,84 +34,6 @@ from backstay.repository.points.companions import Listing
 from backstay.repository.points.reader import PointReader
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.telemetry import Progress
-
-KIT_UNPROVEN = declare(
-    "kit-unproven",
-    Severity.WARNING,
-    "Nobody has recently tested whether an offline key, such as the one in the recovery kit, can decrypt the backups.",
-    "copy the offline key into a temporary FILE, run `backstay recipient test REPO --identity FILE`, and then delete FILE",
-)
-KIT_NO_SLOT = declare(
-    "kit-no-slot",
-    Severity.WARNING,
-    "One of the keys that should decrypt all backups cannot decrypt the newest backup.",
-    "run `backstay recipient rewrap REPO --identity FILE`, where FILE is a private key that can decrypt the backup. The command "
-    "lets the other keys decrypt the backup too",
-)
-KIT_SEALED = declare(
-    "kit-sealed",
-    Severity.NOTE,
-    "The newest backup could not be decrypted, so backstay did not check whether it contains the certificates "
-    "and keys that a restore needs.",
-    "specify the private key with --identity FILE or BACKSTAY_IDENTITY",
-)
-KIT_PKI_MISSING = declare(
-    "kit-pki-missing",
-    Severity.WARNING,
-    "The backup does not contain the certificate authorities of the cluster. If they are lost with the hosts, every certificate "
-    "and kubeconfig must be created again.",
-    "on a control-plane node, make a backup with --with-companions and the kind of its installation; `backstay backup --help-all` "
-    "lists the kinds",
-)
-KIT_ENCRYPTION_MISSING = declare(
-    "kit-encryption-missing",
-    Severity.ERROR,
-    "The backup contains values that the API server has encrypted, but not the EncryptionConfiguration with the keys. If the keys "
-    "are lost with the hosts, nobody can read these values.",
-    "keep a copy of the EncryptionConfiguration in another safe place; or, on a control-plane node, make a backup with "
-    "--with-companions and the kind of its installation. `backstay backup --help-all` lists the kinds",
-)
-KIT_STORE_KEY = declare(
-    "kit-store-key",
-    Severity.WARNING,
-    "`backstay serve` encrypted the values in the backup. Nobody can read these values without the server's key file "
-    "(--encryption-config), and backups do not contain that file.",
-    "keep a copy of the key file in a safe place, away from this host and from the backups",
-)
-KIT_NEEDS_SERVICE = declare(
-    "kit-needs-service",
-    Severity.NOTE,
-    "Values in the backup are encrypted with a key of a key-management service (KMS). A restore needs this "
-    "service and its key too.",
-    "make sure that the key in the KMS is not deleted together with the cluster",
-)
-KIT_SECOND_KEY = declare(
-    "kit-second-key",
-    Severity.NOTE,
-    "The certificates and keys in the backup are encrypted to `companion_recipients`. A new machine needs one of their private "
-    "keys too.",
-    "keep that key as safe as the recovery kit, and give both to `recover` with --identity",
-)
-KIT_TOKEN_MISSING = declare(
-    "kit-token-missing",
-    Severity.ERROR,
-    "The backup does not contain the server token of k3s or RKE2, which encrypts the bootstrap data in etcd.",
-    "on a server node, make a backup as root with --with-companions k3s (or rke2)",
-)
-KIT_COPIES_FEW = declare(
-    "kit-copies-few",
-    Severity.WARNING,
-    "backstay.toml lacks a recommended copy of the backups. By the 3-2-1 rule, you need two copies beside etcd itself, on "
-    "different storage systems, and one of them at another site. backstay also asks for a copy in an object store, and for a "
-    "copy that is readable without backstay.",
-    "add the missing copies to the `repositories` of the cluster in backstay.toml",
-)
-KIT_RELEASE_UNKNOWN = declare(
-    "kit-release-unknown",
-    Severity.NOTE,
-    "The backup does not record which release of etcd the cluster ran.",
-    "write down the release of etcd for a later restore; `backstay serve` can read the backup without this information",
-)
 
 _MAGIC = b"k8s:enc:"
 PROVEN_WITHIN = timedelta(days=180)

@@ -33,15 +33,16 @@ from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, require_room
 from backstay.durable.room import MOVE_SCRATCH, spare_memory
 from backstay.errors import FormatError
-from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
+from backstay.findings.backup_contents import BACKUP_NOT_REMEMBERED
+from backstay.findings.backups import SLOT_MISSING
 from backstay.formats import hashkv, schema
 from backstay.formats.bbolt import Buffer, Leaf
 from backstay.formats.encryption_metadata import decode_sealing_note
 from backstay.formats.hashkv import CURRENT_RULE
 from backstay.history.break_check import BreakCheck
 from backstay.history.breaks import Break
-from backstay.history.findings import BACKUP_NOT_REMEMBERED
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
 from backstay.history.ledger import Compared
@@ -69,16 +70,6 @@ from backstay.snapshot.verify import Level, judge
 from backstay.sources.key_text import key_text
 from backstay.telemetry import Progress
 from backstay.text.values import size_text
-
-SLOT_MISSING = declare(
-    "slot-missing",
-    Severity.WARNING,
-    "Vault or AWS KMS did not answer during the backup, so you cannot decrypt this backup with that service. The other keys of "
-    "the repository can decrypt it.",
-    "repair the connection from this host to the key service; then run `backstay recipient rewrap REPO --identity FILE`, so that "
-    "the key service can decrypt existing backups too",
-    Route(Alert.PROMISES),
-)
 
 _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
 """Damage of the list of free pages, which is not needed to read records."""

@@ -11,12 +11,13 @@ from backstay.backups.create.changed_records import Computing
 from backstay.durable import LocalDisk, scratch_directory
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.findings.snapshots import MEMBER_OUTVOTED
 from backstay.formats.assessment import Answer
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.snapshot.save import SaveReport, saved_without_name
-from backstay.snapshot.save.majority import MEMBER_OUTVOTED, from_majority
+from backstay.snapshot.save.majority import from_majority
 from backstay.snapshot.save.member_choice import ChosenMember, running_source
 from backstay.telemetry import Progress
 from backstay.telemetry.details import tell_detail

@@ -2,17 +2,9 @@
 
 from collections.abc import Collection
 
-from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.backups import POINTS_VANISHED
 from backstay.history.last_backups import LastBackups
-
-POINTS_VANISHED = declare(
-    "points-vanished",
-    Severity.WARNING,
-    "The repository has far fewer backups than when backstay last ran on this host.",
-    "if nobody has shortened the retention, somebody may be deleting backups: run `backstay list REPO --expired` "
-    "and `backstay check REPO` at once",
-    Route(Alert.RETENTION),
-)
 
 
 def vanished_findings(subject: str, names: Collection[str], host: LastBackups | None) -> tuple[Finding, ...]:

@@ -13,8 +13,9 @@ from backstay.backups.restore.restore import DataDirOptions, RestoredPoint, plan
 from backstay.backups.restore.verify_levels import verify_records
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.durable import Disk
-from backstay.errors import BackstayError, findings
-from backstay.errors.findings import Finding, Severity
+from backstay.errors import BackstayError
+from backstay.errors.findings import Finding
+from backstay.findings.repositories import DRILL_INCOMPLETE, POINT_NOT_DRILLED
 from backstay.repository.notes.verification_results import DRILLED, SAME_FILE
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
@@ -22,20 +23,6 @@ from backstay.repository.run.rows import encode_entries
 from backstay.runtime.clock import Clock
 from backstay.snapshot.restore import Target, new_cluster
 from backstay.telemetry import Progress
-
-POINT_NOT_DRILLED = findings.declare(
-    "point-not-drilled",
-    Severity.ERROR,
-    "A drill with a real etcd failed: etcd did not start, or its data differs from the backup.",
-    "use another backup for a restore; keep the failed one, and report the problem to the developers of backstay",
-)
-DRILL_INCOMPLETE = findings.declare(
-    "drill-incomplete",
-    Severity.WARNING,
-    "The drill is incomplete: backstay restored the backup, but could not check that a real etcd serves its data. "
-    "Either no etcd program was found, or the backed-up etcd has authentication enabled.",
-    "specify the etcd program with --etcd FILE; if authentication is enabled, add --user NAME:PASSWORD",
-)
 
 
 def drill_point(

@@ -9,15 +9,10 @@ from pathlib import Path
 
 from backstay import __version__, errors
 from backstay.backups.create.host_state import WriterState
-from backstay.backups.restore.verify_levels import (
-    OBJECTS_UNUSED,
-    POINT_UNAUTHENTIC,
-    UNREADABLE,
-    PointVerification,
-    PointVerifier,
-)
+from backstay.backups.restore.verify_levels import UNREADABLE, PointVerification, PointVerifier
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
+from backstay.findings.repositories import OBJECTS_UNUSED, POINT_UNAUTHENTIC
 from backstay.repository import object_names
 from backstay.repository.archive.index import is_log
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue

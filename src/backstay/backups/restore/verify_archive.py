@@ -2,29 +2,14 @@
 
 from collections.abc import Sequence
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.repositories import ARCHIVE_DAMAGED, ARCHIVE_UNREAD
 from backstay.repository.archive.batches import require_content
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import DAMAGE
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository
-
-ARCHIVE_DAMAGED = declare(
-    "archive-damaged",
-    Severity.ERROR,
-    "A file in the archive of etcd's changes is missing, damaged or replaced. You cannot restore any moment between the first "
-    "change in that file and the next backup.",
-    "run `backstay backup REPO` on the host that writes the archive; if that host still has a local copy of the missing "
-    "changes, the new backup repairs the gap",
-)
-ARCHIVE_UNREAD = declare(
-    "archive-unread",
-    Severity.WARNING,
-    "A part of the archive of changes was not verified, because none of the given private keys can decrypt it.",
-    "add --identity FILE for each private key that you have. If this warning remains, the repository's folder `keys/` may be "
-    "incomplete. Compare that folder with `keys/` in another copy of the repository, and copy the missing files from there",
-)
 
 
 def archive_findings(repository: Repository, points: Sequence[Manifest]) -> Sequence[Finding]:

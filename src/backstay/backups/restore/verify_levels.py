@@ -19,8 +19,15 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.restore.rebuild import rebuild
-from backstay.errors import findings
 from backstay.errors.findings import Finding, Severity
+from backstay.findings.repositories import (
+    POINT_INCOHERENT,
+    POINT_NOT_REBUILT,
+    POINT_SEALED,
+    POINT_UNAUTHENTIC,
+    RUN_CHANGED,
+    RUN_MISSING,
+)
 from backstay.repository import object_names
 from backstay.repository.damage_reports import stored_sha256
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -35,54 +42,6 @@ from backstay.repository.repository import Entropy, Repository
 from backstay.runtime import native
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
-
-_OTHER = "restore another backup, or use another copy of the repository; then run `backstay repair REPO`"
-
-RUN_MISSING = findings.declare(
-    "run-missing",
-    Severity.ERROR,
-    "A file that a backup needs is missing in the repository, or has the wrong size.",
-    _OTHER,
-)
-RUN_CHANGED = findings.declare(
-    "run-changed",
-    Severity.ERROR,
-    "A file of a backup is damaged: its content does not match the SHA-256 in its name.",
-    _OTHER,
-)
-POINT_UNAUTHENTIC = findings.declare(
-    "point-unauthentic",
-    Severity.ERROR,
-    "The repository contains a change that no trusted host has signed: a signature is wrong, a file was changed, or a backup was "
-    "removed.",
-    "find out who can write to the storage; " + _OTHER,
-)
-POINT_INCOHERENT = findings.declare(
-    "point-incoherent",
-    Severity.ERROR,
-    "The content of a backup is incomplete, or differs from the data that was backed up.",
-    "restore another backup, and please report a bug: the stored files are undamaged, so backstay has probably made a mistake",
-)
-POINT_NOT_REBUILT = findings.declare(
-    "point-not-rebuilt",
-    Severity.ERROR,
-    "A restore produced a file that differs from the original: its hashes do not match the hashes that the backup "
-    "recorded.",
-    "restore another backup, and please report a bug: the stored files are undamaged, so backstay has probably made a mistake",
-)
-POINT_SEALED = findings.declare(
-    "point-sealed",
-    Severity.WARNING,
-    "None of the given private keys can decrypt this backup, so backstay checked only that its files are "
-    "complete and undamaged.",
-    "specify the private key with --identity FILE or BACKSTAY_IDENTITY",
-)
-OBJECTS_UNUSED = findings.declare(
-    "objects-unused",
-    Severity.NOTE,
-    "The repository contains files that no backup needs, for example those of an interrupted backup.",
-    "nothing to do: `backstay retention sweep REPO` deletes the files when they are old enough",
-)
 
 _DAMAGE = (errors.ObjectDamaged, errors.ObjectMissing, errors.ChainBroken, errors.SignatureWrong)
 UNREADABLE = (*_DAMAGE, errors.KeyUnavailable, errors.PointUnproven, errors.FormatInvalid)

@@ -20,7 +20,8 @@ from backstay.backups.retention.mark import commit_change, require_maintainer
 from backstay.backups.retention.merge_proof import Compactions, MergeProofs, prove_rows
 from backstay.crypto.object_encryption import EpochKey, ObjectClass
 from backstay.crypto.signatures import SigningKey
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.repositories import ROW_BROKEN
 from backstay.policy.retention import merge_candidates
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import Lineage, read_catalogue
@@ -34,14 +35,6 @@ from backstay.repository.retention.maintenance_lock import MaintenanceLease, mai
 from backstay.repository.retention.run_merge import RowWriter, merge_row
 from backstay.runtime.clock import Clock
 from backstay.telemetry import Progress
-
-ROW_BROKEN = declare(
-    "row-broken",
-    Severity.ERROR,
-    "backstay tried to save space by merging the data files of consecutive backups, but the files do not fit together or "
-    "cannot be read. Either a file is damaged or missing, or somebody with the signing key of a host has forged backups.",
-    "run `backstay verify REPO --all --identity FILE`, which reads every backup, and names those that are damaged or incomplete",
-)
 
 _BROKEN = (errors.ChainBroken, errors.ObjectDamaged, errors.ObjectMissing)
 _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)

@@ -9,22 +9,14 @@ from dataclasses import dataclass, replace
 
 from backstay import errors
 from backstay.crypto.object_encryption import HEADER_SIZE, decode_header
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.repositories import MERGE_WRONG
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import Lineage, facts_of
 from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.lineage.point_states import has_history, replaced_by
 from backstay.repository.repository import Repository
 from backstay.repository.retention.run_merge import prove_row
-
-MERGE_WRONG = declare(
-    "merge-wrong",
-    Severity.ERROR,
-    "To save space, a host has merged several data files of backups into one file. That file is damaged, or its content "
-    "differs from the originals, so it may be forged. backstay ignores the merged file and keeps the originals.",
-    "find out which host merged the files; if its signing key may be stolen, revoke the key with `backstay revoke REPO HOST "
-    "--from BACKUP --root-key KIT` (BACKUP is the first backup that you distrust, KIT is the recovery kit)",
-)
 
 _WRONG = (
     errors.PointUnproven,

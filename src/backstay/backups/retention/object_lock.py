@@ -15,7 +15,8 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.blobs.interface import Answer, BlobStore
-from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.repositories import NOT_LOCKED
 from backstay.history.retained import uncompared_points
 from backstay.policy.retention.lock_expiry import HOLD_LOCK, MARGIN, lock_until, renewed_lock
 from backstay.policy.retention.policy import EXTRA_KEPT, Policy
@@ -24,15 +25,6 @@ from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
 from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.repository import Repository
 from backstay.repository.retention import holds
-
-NOT_LOCKED = declare(
-    "objects-not-locked",
-    Severity.WARNING,
-    "backstay.toml requires that the storage protects backups against deletion (object lock), but backstay could not lock them.",
-    "turn on Object Lock for the S3 bucket. Or remove `lock` from backstay.toml, and protect the backups in another way "
-    "(docs/reference/storages.md)",
-    Route(Alert.PROMISES),
-)
 
 LEAST_LEFT = 0.25
 """A lock is extended when less than this part of its time is left."""

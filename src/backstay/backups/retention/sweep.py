@@ -30,8 +30,9 @@ from backstay.backups.retention.policy_check import deleted_by_hand, every_point
 from backstay.backups.retention.reachability import FOREIGN_AGE, Inventory, LineagePlan, plan_lineage
 from backstay.blobs.interface import Blob
 from backstay.crypto.signatures import SigningKey
-from backstay.errors.findings import Alert, Finding, Route, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
+from backstay.findings.repositories import DELETION_REFUSED
 from backstay.history.retained import proofs_of, uncompared_points
 from backstay.policy.retention.decide import Kept
 from backstay.policy.retention.guards import LARGEST_SHARE
@@ -57,15 +58,6 @@ _log = logging.getLogger(__name__)
 
 BATCH = 100
 _ATTEMPTS = 5
-
-DELETION_REFUSED = declare(
-    "deletion-refused",
-    Severity.WARNING,
-    "The storage has refused to delete the files of expired backups, and no lock explains that. The repository grows for ever.",
-    "allow this host to delete there; for S3, that is s3:DeleteObject. Or remove `maintain = true` from backstay.toml, and let "
-    "another host delete",
-    Route(Alert.RETENTION),
-)
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,7 +28,7 @@ from backstay.cli.output.tables import pairs, printable
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, arguments, suggest
-from backstay.history.holds import HISTORY_BREAK
+from backstay.findings.backup_contents import HISTORY_BREAK
 from backstay.jobs.backup.manual_backup import BackupRequest, ManualBackup, scheduled_cluster
 from backstay.repository.notes.tags import require_tag
 from backstay.repository.retention.holds import LONGEST_REASON

@@ -8,7 +8,6 @@ import click
 
 from backstay import errors
 from backstay.cli import invocation
-from backstay.cli.commands.explain.finding_modules import load_findings
 from backstay.cli.context import Call, own_command
 from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.options.hosts import hosts_option
@@ -29,7 +28,7 @@ from backstay.doctor.rule import Check
 from backstay.doctor.subjects import releases
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
-from backstay.errors.findings import catalogue
+from backstay.findings.catalogue import catalogue
 from backstay.host import LocalHost
 from backstay.jobs.recovery.doctor_search import host_to_examine, search_for
 from backstay.jobs.recovery.repair import DoctorJob
@@ -235,8 +234,6 @@ def selected(only: str, skip: str) -> tuple[Check, ...]:
 def _skipped_codes(skip: str) -> tuple[str, ...]:
     """The codes of findings in --skip. Raises `Usage` for a word that is neither a code nor a check."""
     codes = tuple(name for name in _names_in(skip) if name not in NAMES)
-    if not catalogue().keys() >= set(codes):
-        load_findings()
     if unknown := [code for code in codes if code not in catalogue()]:
         raise errors.Usage(
             f"doctor has no check or warning {unknown[0]!r}",

@@ -15,7 +15,6 @@ from backstay.backups.restore.drill import DrillOptions, DrillReport, drill
 from backstay.backups.restore.drill_backup import drill_point
 from backstay.backups.restore.server_check import ServerAnswer
 from backstay.backups.restore.verify import Drill, store_fact, verify
-from backstay.backups.restore.verify_levels import POINT_SEALED
 from backstay.cli.commands.verify import MEMBERS
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import SourceArgument
@@ -29,6 +28,7 @@ from backstay.cli.output.times import moment
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus, KeyUnavailable, RepositoryMissing
 from backstay.errors.findings import Finding
+from backstay.findings.repositories import POINT_SEALED
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.points.reader import VerifyingReader

@@ -9,7 +9,6 @@ from backstay import errors
 from backstay.backups.all_copies.backups import Backup, BackupCopy, State, in_state
 from backstay.backups.all_copies.place import Place
 from backstay.backups.all_copies.repository_place import RepositoryPlace
-from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED
 from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.retention.policy_check import notice, read_marked_points
 from backstay.cli.options.backup_arguments import copies_argument
@@ -29,6 +28,7 @@ from backstay.cli.output.tables import Align, Cell, columns, printable
 from backstay.cli.output.times import ZONE_NOTE, time_cell
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import advice, arguments
+from backstay.findings.repositories import ARCHIVE_DAMAGED
 from backstay.history.retained import left_behind
 from backstay.jobs.backup.all_copies import AllCopies
 from backstay.repository.archive.spans import ArchivedSpan, archived_spans

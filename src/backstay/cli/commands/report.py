@@ -10,7 +10,6 @@ from backstay import errors
 from backstay.backups.agent.report import Event, Report
 from backstay.backups.agent.report_summary import caveats, event_text, objectives
 from backstay.backups.agent.status import worst_status
-from backstay.cli.commands.explain.finding_modules import load_findings
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import chosen_files, given_time
 from backstay.cli.output.findings import findings_plain
@@ -74,8 +73,6 @@ def command(call: RepositoryCall, *, since: str, until: str, cluster: str, html:
         reports = repository_reports(call.location, cluster, period, call.access, call.reporting)
     else:
         reports = configured_reports(chosen_files(call.access.config), cluster, period, call.access, call.reporting)
-    if any(report.incidents for report in reports):
-        load_findings()  # the record has only their codes
     reports.sort(key=lambda report: report.sort_key)
     if html is not None:
         write_durable(LocalDisk(), html, report_page(reports, period.since, last, now), mode=0o644)

@@ -13,7 +13,6 @@ import click
 from backstay import errors
 from backstay.backups.restore.verify import NO_KEY, RepositoryVerification, store_fact, verify
 from backstay.backups.restore.verify_archive import archive_findings
-from backstay.backups.restore.verify_levels import POINT_SEALED
 from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
@@ -29,6 +28,7 @@ from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.errors.suggest import OWN, suggest
+from backstay.findings.repositories import POINT_SEALED
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import DRILLED, Fact, rank, read_facts

@@ -20,10 +20,11 @@ from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Check
 from backstay.doctor.sheet.cells import FactSheet
 from backstay.doctor.sheet.relevance import is_needed, step_beside
-from backstay.doctor.subjects.stalls import ETCD_UNSTABLE, RECENT_STALL
-from backstay.errors.findings import Finding, Severity, catalogue
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import NO_COMMAND, fragment
 from backstay.errors.unknown import known
+from backstay.findings.catalogue import catalogue
+from backstay.findings.doctor_storage import ETCD_UNSTABLE, RECENT_STALL
 from backstay.history.events import Event, find_events
 from backstay.text.plural import counted
 

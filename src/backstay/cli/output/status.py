@@ -6,9 +6,7 @@ from datetime import timedelta
 from backstay import errors
 from backstay.backups.agent.alert_receivers import NO_ALERT
 from backstay.backups.agent.destination import Verified
-from backstay.backups.agent.key_custody import KEYS_ON_HOST
 from backstay.backups.agent.status import ClusterStatus, CopyStatus
-from backstay.backups.agent.status_findings import ATTEMPT_FAILED, AUTH_UNSAVED
 from backstay.backups.agent.status_summary import (
     has_outage,
     headline_of,
@@ -30,8 +28,8 @@ from backstay.cli.output.times import day, moment, time_cell
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, suggest
 from backstay.errors.timeouts import is_timeout
+from backstay.findings.backups import ATTEMPT_FAILED, AUTH_UNSAVED, KEYS_ON_HOST, TIMER_REMOVED, TIMER_SLOW
 from backstay.history.events import Event, joined, one_per_event
-from backstay.jobs.status.timer import TIMER_REMOVED, TIMER_SLOW
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.text.plural import counted, enumerated
 from backstay.text.times import age_text

@@ -8,7 +8,6 @@ from dataclasses import replace
 from functools import cache, partial
 
 from backstay import errors
-from backstay.backups.assessment.findings import BACKUP_UNREADABLE
 from backstay.backups.assessment.last_report import AssessmentReport
 from backstay.backups.companions.host_keys import HostKeys, read_host_keys
 from backstay.backups.companions.paths import ENCRYPTION, encryption_configurations
@@ -16,6 +15,7 @@ from backstay.doctor.facts import Facts, LostKeys
 from backstay.doctor.saved_backup import ReadBackups, SavedBackup
 from backstay.errors.unknown import Unknown
 from backstay.etcd.client import Client
+from backstay.findings.backup_contents import BACKUP_UNREADABLE
 from backstay.formats.assessment import Answer
 from backstay.host.discovery import HostFiles
 from backstay.kube.encryption.configuration import read_configuration

@@ -16,15 +16,10 @@ from backstay import errors
 from backstay.doctor.facts import Facts, History, OtherStore, Part, RestoreSource, StoredFacts
 from backstay.errors import BackstayError, FormatError
 from backstay.errors.findings import Finding, Severity
+from backstay.findings.etcd_files import DIRECTORY_MODE_WRONG, DIRECTORY_NO_MEMBER
+from backstay.findings.snapshots import NOT_ETCD
 from backstay.formats import raft_snapshot, schema
-from backstay.formats.data_directory import (
-    DIRECTORY_MODE_WRONG,
-    DIRECTORY_NO_MEMBER,
-    DirectoryContents,
-    ListedName,
-    Listings,
-    check_directory,
-)
+from backstay.formats.data_directory import DirectoryContents, ListedName, Listings, check_directory
 from backstay.formats.raft import EntryType
 from backstay.formats.raft_snapshot import check_files
 from backstay.formats.requests import V2Request, decode_request
@@ -36,7 +31,6 @@ from backstay.recover.bootstrap.survivors import end_of_log
 from backstay.recover.host.intact_data import newer_log
 from backstay.runtime import file_status
 from backstay.snapshot import restore as snapshot_restore
-from backstay.snapshot.consistency import NOT_ETCD
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection, inspect
 from backstay.snapshot.opened import OpenedStore, Unpacking, open_file, open_store, source_error

@@ -12,8 +12,8 @@ from backstay.doctor.diagnosis import NONE, Diagnosis
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.subjects.api_server import describe
-from backstay.doctor.subjects.tls import PEER_CERTIFICATE_WRONG
 from backstay.errors.unknown import Unknown
+from backstay.findings.doctor_host import PEER_CERTIFICATE_WRONG
 from backstay.host import UnitState
 from backstay.host.api_server_readiness import is_working
 from backstay.host.logs import Log, is_error

@@ -5,16 +5,10 @@ from collections.abc import Iterator
 from backstay.doctor.chain import Link
 from backstay.doctor.facts import Facts
 from backstay.doctor.rule import Advice, Decision, rule
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, advice, suggest
+from backstay.findings.doctor_control_plane import LOCKED_OUT
 from backstay.recover.host.admin_kubeconfig import ADMIN_BINDING, ADMIN_CONF, SUPER_ADMIN_CONF, KubectlResult
-
-LOCKED_OUT = declare(
-    "locked-out",
-    Severity.ERROR,
-    "The API server runs, but refuses the administrator of admin.conf.",
-    "renew the certificate in admin.conf, or bring the deleted binding of its group back with super-admin.conf",
-)
 
 _BINDING = (ADMIN_BINDING, SUPER_ADMIN_CONF)
 

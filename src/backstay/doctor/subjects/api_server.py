@@ -14,10 +14,16 @@ from backstay.doctor.repairs.settings import Draft
 from backstay.doctor.repairs.steps import Repair, RestartPod, WriteFile, free_name
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects import administrators
-from backstay.doctor.subjects.installation import CHECK_NOT_RUN
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest
 from backstay.errors.unknown import Unknown
+from backstay.findings.doctor_control_plane import (
+    API_SERVER_MANIFEST_MISSING,
+    API_SERVER_NOT_READY,
+    WRONG_ADDRESS,
+    WRONG_AUTHORITY,
+)
+from backstay.findings.doctor_host import CHECK_NOT_RUN
 from backstay.host import UnitState
 from backstay.host.api_server_readiness import CLOSED, describe_answer, is_working
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET
@@ -29,35 +35,6 @@ from backstay.recover.host.admin_kubeconfig import ADMIN_CONF
 from backstay.runtime import file_status
 from backstay.verdict.state import FIRST_REVISION
 
-API_SERVER_NOT_READY = declare(
-    "api-server-not-ready",
-    Severity.ERROR,
-    "The API server of this host does not run, does not answer, or reports that it is not ready.",
-    "first repair what doctor reports about etcd, because the API server needs etcd; if the API server is still not "
-    "ready, correct what doctor's row `API server` shows",
-)
-WRONG_ADDRESS = declare(
-    "api-server-etcd-address",
-    Severity.ERROR,
-    "The API server cannot reach etcd, because its flag --etcd-servers names an address at which etcd does not serve "
-    "clients.",
-    "write etcd's client URL, such as https://127.0.0.1:2379, into --etcd-servers in the API server's manifest; by default, "
-    "port 2380 is only for connections between etcd's members",
-)
-WRONG_AUTHORITY = declare(
-    "api-server-etcd-authority",
-    Severity.ERROR,
-    "The API server refuses etcd's certificate, because the CA in its flag --etcd-cafile has not signed this certificate.",
-    "write the path of etcd's CA into --etcd-cafile in the API server's manifest or unit",
-)
-MANIFEST_MISSING = declare(
-    "api-server-manifest-missing",
-    Severity.ERROR,
-    "The kubelet does not start the API server, because its manifest is missing from the kubelet's manifest directory, or is "
-    "not valid. Often somebody has moved the manifest away for a restore, and has not moved it back.",
-    "move the manifest back, or correct it. If it is gone, write a new one with `sudo kubeadm init phase control-plane "
-    "apiserver`. If you created the cluster with a configuration file, add --config FILE",
-)
 _ETCD_CHECK = "etcd"
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\\s*", re.DOTALL)
 _LATE = re.compile("context deadline exceeded|timed out")
@@ -103,7 +80,7 @@ def _missing_manifest(facts: Facts) -> Iterator[Finding]:
         evidence = "the controllers have manifests, but the API server has none that is valid"
     else:
         return
-    yield MANIFEST_MISSING.at(str(facts.discovery.manifests / f"{API_SERVER}.yaml"), evidence)
+    yield API_SERVER_MANIFEST_MISSING.at(str(facts.discovery.manifests / f"{API_SERVER}.yaml"), evidence)
 
 
 def describe(server: ApiServerFacts) -> str:
@@ -152,7 +129,7 @@ def _corrected(url: str, etcd: Installation) -> str:
     return next((own for own in etcd.client_urls if host_of(own) == host_of(url)), etcd.endpoint)
 
 
-@rule(Link.API_SERVER, "api-server-not-ready", MANIFEST_MISSING)
+@rule(Link.API_SERVER, "api-server-not-ready", API_SERVER_MANIFEST_MISSING)
 def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     """Put a copy of the moved manifest back. It never replaces a file, which somebody may have edited since."""
     target = Path(proof.subject)

@@ -6,12 +6,25 @@ from datetime import timedelta
 
 from backstay.backups.agent.repository_state import is_in_future
 from backstay.backups.agent.status import future_finding
-from backstay.backups.agent.status_findings import ATTEMPT_FAILED
 from backstay.doctor.facts import EarlierHistory, Facts
 from backstay.doctor.rule import check
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.errors.unknown import Unknown, known
+from backstay.findings.backups import ATTEMPT_FAILED
+from backstay.findings.doctor_control_plane import (
+    BACKUP_AHEAD,
+    BACKUP_FAILING,
+    BACKUP_FILES,
+    BACKUP_INVALID,
+    BACKUP_OLD,
+    BACKUPS_LOCKED,
+    KEYS_GONE,
+    NO_BACKUP,
+    ON_DATA_DISK,
+    PLAIN,
+    TIMER_MISSING,
+)
 from backstay.history.events import joined
 from backstay.history.holds import Suspicion, suspicion_finding
 from backstay.text.plural import enumerated
@@ -19,86 +32,6 @@ from backstay.text.plural import enumerated
 _MOST_NAMED = 5
 OLD = timedelta(hours=26)
 """The newest backup is old after this time: a daily backup is then two hours late."""
-
-NO_BACKUP = declare(
-    "no-backup",
-    Severity.WARNING,
-    "No backup of this cluster was found on this host. Without a backup, lost data cannot be restored.",
-    "save a backup now with `sudo backstay snapshot save FILE`; if you have backups in another directory, run doctor "
-    "with --backups DIR",
-)
-TIMER_MISSING = declare(
-    "timer-missing",
-    Severity.WARNING,
-    "Other hosts of this cluster are set up for backups, but this one is not. It takes no turns, and cannot make the backups "
-    "when they are down.",
-    "run `backstay deploy systemd --hosts LIST --start`, where LIST has all hosts",
-)
-BACKUP_OLD = declare(
-    "backup-old",
-    Severity.WARNING,
-    "The newest backup is more than a day old. If etcd's data is lost, this backup cannot bring back the later writes.",
-    "save a backup now with `sudo backstay snapshot save FILE`; if a scheduled job makes the backups, check that the job "
-    "still works",
-)
-BACKUP_FAILING = declare(
-    "backup-failing",
-    Severity.WARNING,
-    "The last scheduled backup could not be saved to one repository. `backstay status` calls this attempt-failed.",
-    "run `sudo backstay run --now`, which tries again, and prints the reason if it fails",
-)
-BACKUP_INVALID = declare(
-    "backup-invalid",
-    Severity.ERROR,
-    "The newest backup cannot be restored, because its file is damaged or incomplete.",
-    "save a new backup now with `sudo backstay snapshot save FILE`; to see what is wrong with the damaged backup, "
-    "run `backstay snapshot verify BACKUP`",
-)
-BACKUP_AHEAD = declare(
-    "backup-ahead",
-    Severity.WARNING,
-    "The newest backup has a higher revision than the running etcd. If the backup is of this cluster, etcd has gone back to an "
-    "earlier state: it started with an empty data directory, or somebody restored an older backup. Kubernetes may look healthy "
-    "although objects are missing.",
-    "list the missing objects with `sudo backstay kube lost --from FILE`, where FILE is the backup; if those objects belong to "
-    "this cluster, restore some of them (`backstay kube restore --help`), or everything (`backstay recover`)",
-)
-KEYS_GONE = declare(
-    "keys-gone",
-    Severity.WARNING,
-    "The number of users' keys has fallen by more than `max_key_loss` allows. That may be an accident, or a planned deletion. The "
-    "last backup before it is held until you decide. `backstay status` calls this history-break.",
-    "see what is missing with `sudo backstay kube lost`; if that was intended, run `backstay hold remove --reason TEXT`",
-)
-BACKUP_FILES = declare(
-    "backup-files",
-    Severity.WARNING,
-    "Not every file in a directory of --backups is a good snapshot of one cluster: some are damaged, unfinished, unreadable or of "
-    "another cluster.",
-    "run `sudo backstay verify DIR`, which says what is wrong with each file",
-)
-BACKUPS_LOCKED = declare(
-    "backups-locked",
-    Severity.NOTE,
-    "Files in a directory of --backups are encrypted, and doctor has no key for them. It could only compare them with the SHA-256 "
-    "in their .json, if they have one.",
-    "verify them where the key is; for files of age, add --identity FILE",
-)
-ON_DATA_DISK = declare(
-    "backups-on-data-disk",
-    Severity.NOTE,
-    "The backups are on the same file system as etcd's data. If backups fill this file system, etcd stops; if the disk "
-    "fails, both the data and the backups are lost.",
-    "move the backups to another file system, and keep a copy on another machine",
-)
-PLAIN = declare(
-    "backups-plain",
-    Severity.NOTE,
-    "Backups on this host are not encrypted. Whoever can read these files can read the cluster's data in them, including every "
-    "Secret that the API server has not encrypted.",
-    "save encrypted backups with `sudo backstay snapshot rotate DIR --keep 30d --encrypt-to KEY`, where KEY is a public "
-    "SSH key or a public key of the program `age`; then delete the unencrypted files",
-)
 
 
 def _named_files(facts: Facts) -> Iterator[Finding]:

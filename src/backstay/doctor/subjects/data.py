@@ -16,89 +16,55 @@ from backstay.doctor.repairs.settings import Draft, whole_path
 from backstay.doctor.repairs.steps import CopyFromContainer, Move, Repair, RestartUnit, WriteFile, text_of
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.subjects import disk
-from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.durable.state_directory import REPAIR_SNAPSHOTS
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, advice, suggest
 from backstay.errors.unknown import known
-from backstay.formats import data_directory, raft_snapshot, startup_check
-from backstay.formats.data_directory import DIRECTORY_NO_MEMBER, DIRECTORY_PROXY
-from backstay.formats.wal import reader
+from backstay.findings.doctor_host import CHECK_NOT_RUN
+from backstay.findings.doctor_storage import (
+    DATA_ELSEWHERE,
+    DATA_REMOVED,
+    DATA_UNMOUNTED,
+    DATABASE_DAMAGED,
+    DISK_FULL,
+    LOG_ELSEWHERE,
+    LOG_EMPTY,
+)
+from backstay.findings.etcd_files import (
+    DATABASE_BEHIND_SNAPSHOT,
+    DIRECTORY_DATABASE_LOST,
+    DIRECTORY_NO_LOG,
+    DIRECTORY_NO_MEMBER,
+    DIRECTORY_PROXY,
+    LOG_DAMAGED,
+    LOG_ENDS_EARLY,
+    LOG_GAP,
+    LOG_METADATA_MISMATCH,
+    LOG_METADATA_MISSING,
+    LOG_SEGMENT_MISSING,
+    RAFT_SNAPSHOT_MISSING,
+)
+from backstay.findings.snapshots import ALARM_INSIDE, VALUES_SEALED
 from backstay.host.bootstrap_guard_manifest import is_guarded
 from backstay.host.discovery import HostFiles, Installation, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, urls_of
 from backstay.host.member.manual import stop_advice
 from backstay.recover.bootstrap.survivors import NO_LOG
 from backstay.runtime import file_status
-from backstay.snapshot.consistency import ALARM_INSIDE, VALUES_SEALED
 from backstay.snapshot.opened.downloads import shown
 from backstay.verdict.membership import serve_together
 from backstay.verdict.state import FIRST_REVISION
 
-DATABASE_DAMAGED = declare(
-    "database-damaged",
-    Severity.ERROR,
-    "A database of etcd is damaged: etcd panics when it reads the file, or would serve wrong data.",
-    "do not delete the data directory, because its write-ahead log may have the newest writes; `sudo backstay doctor` names the "
-    "best source for a recovery: another member, this member's own files, or a backup",
-)
-LOG_EMPTY = declare(
-    "log-empty",
-    Severity.ERROR,
-    "etcd was interrupted at its first start, so its write-ahead log has no list of members. Now etcd ignores --initial-cluster, "
-    "and never elects a leader. This member has never stored a key.",
-    "move the subdirectory `member/` out of the data directory, and restart etcd. `sudo backstay doctor` says whether --fix can "
-    "do that for you, or whether there is a backup to recover instead",
-)
-DATA_ELSEWHERE = declare(
-    "data-elsewhere",
-    Severity.ERROR,
-    "etcd is configured to use a data directory that is missing or nearly empty, but another directory on this host has data. "
-    "Often somebody has moved the data without changing --data-dir, or has changed --data-dir without moving the data.",
-    "check which directory has the data that you need. To switch to the other directory, write its path into --data-dir. In a "
-    "static pod, also write that path into mountPath and hostPath of the data volume. Clients then see only the data of the "
-    "other directory",
-)
-DATA_UNMOUNTED = declare(
-    "data-unmounted",
-    Severity.ERROR,
-    "etcd's data exists only inside its container, because the manifest mounts no directory of the host at --data-dir. If the "
-    "container is deleted, this member loses all its data.",
-    "first run `sudo backstay snapshot save FILE`. If there are other members, keep this container until they have a quorum "
-    "without it. Then correct --data-dir or its volume mount in the manifest; etcd restarts "
-    "without data. If most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If "
-    "this is the only member, run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`",
-)
-DATA_REMOVED = declare(
-    "data-removed",
-    Severity.ERROR,
-    "etcd still runs, but a file that it needs was deleted, moved or replaced. At its next start, etcd will not find the data "
-    "that it has now. If the directory `member/snap` or `member/wal` is gone too, etcd ends by itself within 30 seconds.",
-    "do not stop or restart etcd yet. At once, run `sudo backstay snapshot save FILE`; if that fails, copy the database from "
-    "/proc, where the finding names it. If the files were moved within their file system, move them back, and run doctor again. "
-    "Otherwise, if the other members have a quorum, run `sudo backstay recover --join URL --cluster-name MEMBER-NAME` with the "
-    "client URL of one of them. If this is the only member, stop its clients, and save or copy once more, to keep their last "
-    "writes. Then run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`; a copy needs --skip-hash-check",
-)
-LOG_ELSEWHERE = declare(
-    "log-elsewhere",
-    Severity.ERROR,
-    "etcd does not answer clients, because it is configured to use an old write-ahead log. The newest log of this member is in "
-    "another directory.",
-    "in etcd's settings, set --wal-dir to the directory that has the newest log; do not restore a backup, because "
-    "nothing is lost",
-)
-
 DAMAGE = (
     DATABASE_DAMAGED,
-    data_directory.DIRECTORY_DATABASE_LOST,
-    data_directory.DIRECTORY_NO_LOG,
-    reader.LOG_SEGMENT_MISSING,
-    reader.LOG_DAMAGED,
-    reader.LOG_GAP,
-    reader.LOG_METADATA_MISMATCH,
-    reader.LOG_METADATA_MISSING,
-    reader.LOG_ENDS_EARLY,
+    DIRECTORY_DATABASE_LOST,
+    DIRECTORY_NO_LOG,
+    LOG_SEGMENT_MISSING,
+    LOG_DAMAGED,
+    LOG_GAP,
+    LOG_METADATA_MISMATCH,
+    LOG_METADATA_MISSING,
+    LOG_ENDS_EARLY,
 )
 
 _USUAL_DIRECTORY = "/var/lib/etcd"
@@ -144,7 +110,7 @@ def _usual_codes(stored: StoredFacts, facts: Facts) -> set[str]:
     codes = {DIRECTORY_NO_MEMBER.code} if facts.is_new else set()
     written_by = minor_of(stored.inspection.contents.storage_version) if stored.inspection is not None else None
     if written_by is not None and written_by >= (3, 7):
-        codes.add(raft_snapshot.RAFT_SNAPSHOT_MISSING.code)
+        codes.add(RAFT_SNAPSHOT_MISSING.code)
     return codes
 
 
@@ -263,7 +229,7 @@ def _is_restored(facts: Facts) -> bool:
 @rule(
     Link.HOST,
     "disk-full-and-database-damaged",
-    disk.DISK_FULL,
+    DISK_FULL,
     needs=(DATABASE_DAMAGED,),
     explains=DAMAGE,
     summary=lambda facts: "The disk under etcd's data is full, and the database is damaged",
@@ -290,7 +256,7 @@ def damaged(facts: Facts, proof: Finding) -> Advice:
 @rule(
     Link.MEMBER,
     "database-behind",
-    startup_check.DATABASE_BEHIND_SNAPSHOT,
+    DATABASE_BEHIND_SNAPSHOT,
     explains=DAMAGE,
     summary=lambda facts: "etcd panics at each start, because its database is older than its log, as after a power cut",
 )

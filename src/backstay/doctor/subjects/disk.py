@@ -11,9 +11,32 @@ from backstay.doctor.repairs.steps import MakeDirectory, Repair, SetAccess, Step
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.vitals.history import forecast
 from backstay.durable.room import SCRATCH_PER_BYTE
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import READ_ONLY, Command, suggest
 from backstay.errors.unknown import known
+from backstay.findings.doctor_storage import (
+    BACKUP_DISK_LOW,
+    CHECKS_UNFINISHED,
+    CLOSED_TO_ETCD,
+    DISK_FAILING,
+    DISK_FULL,
+    DISK_LOW,
+    DISK_READ_ONLY,
+    DISK_UNMOUNTED,
+    FILE_SYSTEM_UNSUITABLE,
+    INODES_GONE,
+    INODES_LOW,
+    LOG_DIRECTORY_MOUNTED,
+    MODE_REFUSED,
+    MODE_TOO_OPEN,
+    MOUNT_BLOCKS,
+    MOUNT_SILENT,
+    OTHER_DISK,
+    SPACE_REFUSED,
+    SYNC_CRITICAL,
+    SYNC_SLOW,
+    WRITE_FORBIDDEN,
+)
 from backstay.host import DiskSpace
 from backstay.host.accounts import ids_of
 from backstay.host.discovery import HostFiles
@@ -33,158 +56,6 @@ FEWEST_INODES = 16
 SLOW_SYNC_SECONDS = 0.010
 CRITICAL_SYNC_SECONDS = 0.100
 
-MOUNT_SILENT = declare(
-    "mount-silent",
-    Severity.WARNING,
-    "The server of a mounted file system, such as NFS, does not answer. doctor has not looked for backups or data there.",
-    "start the server of this file system, or repair the network to it; then run doctor again, before you restore anything",
-)
-MOUNT_BLOCKS = declare(
-    "mount-blocks",
-    Severity.ERROR,
-    "doctor cannot finish its checks, because it waits for a mounted file system whose server does not answer. If etcd's data or "
-    "settings are on this file system, etcd may hang too.",
-    "start the server of this file system, or repair the network to it; then run doctor again. Until then, do not restore a "
-    "backup: etcd's data may be intact",
-)
-CHECKS_UNFINISHED = declare(
-    "checks-unfinished",
-    Severity.WARNING,
-    "doctor could not finish its checks in time, so it does not know whether something is broken. The host may be overloaded, "
-    "or a disk may not answer.",
-    "run doctor again before you change anything",
-)
-DISK_FULL = declare(
-    "disk-full",
-    Severity.ERROR,
-    "The disk with etcd's data is full, so etcd stops. The file that etcd was writing may be damaged.",
-    "make room on this file system: for example, move old backups to another disk, or remove container images that you can "
-    "download again. Do not delete any file of etcd, not even an old .wal file. Then start etcd; if etcd does not start, run "
-    "`sudo backstay doctor` again",
-)
-DISK_LOW = declare(
-    "disk-low",
-    Severity.WARNING,
-    "The disk with etcd's data is nearly full, or fills quickly. When it is full, etcd stops.",
-    "make room on this file system, or enlarge it",
-)
-DISK_READ_ONLY = declare(
-    "disk-read-only",
-    Severity.ERROR,
-    "etcd cannot write, because the file system with its data is mounted read-only. Often the kernel has done that after a disk "
-    "error.",
-    "look for the disk error with `sudo dmesg`; if the disk is failing, repair or replace it; if not, mount the file system "
-    "for writing again; then run `sudo backstay doctor` again",
-)
-DISK_FAILING = declare(
-    "disk-failing",
-    Severity.ERROR,
-    "The kernel cannot read a file of etcd, because the disk is failing or its file system is damaged.",
-    "look for the error with `sudo dmesg`; replace a failing disk, or unmount a damaged file system and repair it; then run "
-    "`sudo backstay doctor` again, because data may be missing",
-)
-INODES_GONE = declare(
-    "inodes-gone",
-    Severity.ERROR,
-    "The file system with etcd's data has no free inodes, so etcd cannot create a file and stops, even if there is free space.",
-    "delete small files that nobody needs. To count the files in each directory, run `sudo du --inodes -x -d 3 DIR`, where DIR is "
-    "the mount point",
-)
-INODES_LOW = declare(
-    "inodes-low",
-    Severity.WARNING,
-    "The file system with etcd's data has few free inodes. Without free inodes, etcd cannot create a file and stops, "
-    "even if there is free space.",
-    "delete small files that nobody needs. To count the files in each directory, run `sudo du --inodes -x -d 3 DIR`, where DIR is "
-    "the mount point",
-)
-BACKUP_DISK_LOW = declare(
-    "backup-disk-low",
-    Severity.WARNING,
-    "The disk with the backups has space for fewer than two more backups, so the next backups may fail.",
-    "make room on this disk, or keep fewer backups. If `snapshot rotate` makes the backups, shorten its --keep, as in `backstay "
-    "snapshot rotate DIR --keep 14d`. That command needs space for one more backup, because it saves before it deletes. By "
-    "default, it deletes only backups from its own earlier runs, and keeps the newest three",
-)
-FILE_SYSTEM_UNSUITABLE = declare(
-    "file-system-unsuitable",
-    Severity.ERROR,
-    "etcd cannot work on the file system with its data, because file locking, syncing or memory mapping fails there. This can "
-    "happen on network file systems, and on directories that a virtual machine shares with its host.",
-    "do not restore a backup: the data is still there. Stop etcd, and copy its data directory to a local disk with ext4 or XFS. "
-    "If etcd is a static pod, write the new path into the hostPath of its data volume; otherwise write it into --data-dir",
-)
-SPACE_REFUSED = declare(
-    "space-refused",
-    Severity.ERROR,
-    "The file system with etcd's data has free space, but etcd cannot use it: a disk quota is used up, or btrfs has no space "
-    "for its metadata.",
-    "raise the disk quota, or balance btrfs so that it has unallocated space; then start etcd",
-)
-WRITE_FORBIDDEN = declare(
-    "write-forbidden",
-    Severity.ERROR,
-    "etcd cannot write to its data directory, because a setting of its unit or container makes this directory read-only.",
-    "in a unit with ProtectSystem=, add ReadWritePaths= with the data directory; in a container, mount the data directory without "
-    "`ro` or `readOnly: true`",
-)
-OTHER_DISK = declare(
-    "other-disk",
-    Severity.ERROR,
-    "The wrong disk is mounted at etcd's data directory: instead of etcd's data, doctor has found an operating system there. "
-    "After a reboot, a device name in /etc/fstab, such as /dev/sdb, may belong to another disk.",
-    "unmount the wrong disk, and change nothing on it. Find etcd's disk with `lsblk -f`, name it by its UUID in /etc/fstab, and "
-    "mount it",
-)
-DISK_UNMOUNTED = declare(
-    "disk-unmounted",
-    Severity.ERROR,
-    "The disk with etcd's data is not mounted, although /etc/fstab names it. etcd finds an empty directory, and may create a new, "
-    "empty cluster.",
-    "stop etcd, mount the disk, then start etcd; do not restore a backup unless the data on that disk is lost",
-)
-LOG_DIRECTORY_MOUNTED = declare(
-    "log-directory-mounted",
-    Severity.ERROR,
-    "etcd cannot create its write-ahead log, because the directory in --wal-dir is a mount point, or because the directory "
-    "above it is not writable.",
-    "set --wal-dir to a subdirectory of a directory in which etcd may write. For example, if a disk is mounted at /wal, use "
-    "--wal-dir=/wal/log",
-)
-SYNC_SLOW = declare(
-    "sync-slow",
-    Severity.WARNING,
-    "The disk is too slow for etcd: more than 1 in 100 small writes takes over 10 ms to reach the disk. Slow writes can cause "
-    "timeouts and new elections.",
-    "put etcd's data on a disk that no other program uses, preferably an SSD whose write cache survives a power cut",
-)
-SYNC_CRITICAL = declare(
-    "sync-critical",
-    Severity.ERROR,
-    "The disk is far too slow for etcd: some small writes take 100 ms or longer, so the members can lose their leader.",
-    "look for a failing or overloaded disk (`sudo dmesg`, `iostat -x 1`); put etcd's data on a disk that no other "
-    "program uses",
-)
-MODE_TOO_OPEN = declare(
-    "mode-too-open",
-    Severity.WARNING,
-    "Other users of this host can read or change etcd's data or private keys.",
-    "run `sudo backstay doctor --fix`, which limits access to the owner (mode 0700 for directories, 0600 for files)",
-)
-MODE_REFUSED = declare(
-    "mode-refused",
-    Severity.ERROR,
-    "This release of etcd does not start, because other users of this host can read its data directory (`exist without "
-    "desired file permission`).",
-    "give the data directory the mode 0700, then start etcd; `sudo backstay doctor --fix` does both",
-)
-CLOSED_TO_ETCD = declare(
-    "closed-to-etcd",
-    Severity.ERROR,
-    "etcd has no permission to open a file that it needs. Often root has restored the data, and etcd runs as another user.",
-    "make etcd's user the owner of the data and of the private keys, as `sudo backstay doctor --fix` does; if the owners are "
-    "right, check the modes of the file and of its parent directories, and the rules of SELinux or AppArmor",
-)
 
 _SERVER = re.compile(r"(?://)?(?:\[([\da-f:]+)\]|(\w[\w.-]*)):?/", re.ASCII)
 """The host in the source of an NFS or SMB mount."""

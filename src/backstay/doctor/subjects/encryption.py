@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from backstay.backups.assessment import findings as backup_findings
 from backstay.doctor import service
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts, LostKeys
@@ -10,23 +9,15 @@ from backstay.doctor.repairs.steps import EncryptAgain, Repair, RestoreFile, Ste
 from backstay.doctor.rule import Advice, Decision, check, rule
 from backstay.doctor.saved_backup import SavedBackup
 from backstay.doctor.subjects.saved_files import fix_with_identity, with_identity
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, Command, suggest
 from backstay.errors.unknown import Unknown
+from backstay.findings.backup_contents import BACKUP_UNREADABLE, KEYS_CHANGED
+from backstay.findings.doctor_control_plane import KEY_MISSING
 from backstay.host.discovery import HostFiles
 from backstay.kube.encryption.readability import Outcome, ValueGroup
 from backstay.sources import key_text
 from backstay.text.plural import counted, enumerated
-
-KEY_MISSING = declare(
-    "encryption-key-missing",
-    Severity.ERROR,
-    "The API server's EncryptionConfiguration does not contain a key that etcd's data needs. The file was deleted or overwritten, "
-    "for example by an installer that generated a new key.",
-    "do not restart an API server that still works, because it may have the key in memory. Find the previous file on another "
-    "control-plane host or in your installer's inventory, and add its key to the current file. Keep the current key, because newer "
-    "objects need it",
-)
 
 _MOST_NAMED = 4
 
@@ -84,7 +75,7 @@ def _summary(facts: Facts) -> str:
     KEY_MISSING,
     role=lambda facts, proof: Role.CAUSE if facts.is_api_server_down else Role.RISK,
     summary=_summary,
-    explains=(backup_findings.BACKUP_UNREADABLE, backup_findings.KEYS_CHANGED),
+    explains=(BACKUP_UNREADABLE, KEYS_CHANGED),
 )
 def key_missing(facts: Facts, proof: Finding) -> Advice:
     """Add the saved key to the current keys. Restoring the saved file instead would make the newer objects unreadable."""

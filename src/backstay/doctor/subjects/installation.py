@@ -8,104 +8,26 @@ from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Move, Repair, RestartUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, READ_ONLY, Command, advice, options, suggest
 from backstay.errors.unknown import Unknown, known
+from backstay.findings.doctor_host import (
+    CHECK_NOT_RUN,
+    MANAGER_WAITS,
+    NO_ETCD_HERE,
+    NO_INSTALLATION,
+    NOTHING_STARTS_ETCD,
+    PERMISSION_MISSING,
+    PKI_NOT_RESTORED,
+    RECOVERY_OPEN,
+    REPAIR_OPEN,
+    SERVER_NOT_RUNNING,
+    SEVERAL_INSTALLATIONS,
+    UNIT_MASKED,
+    UNIT_UNREADABLE,
+)
 from backstay.host.discovery import InstallationKind, docker, microk8s
 from backstay.text.values import hex_id
-
-CHECK_NOT_RUN = declare(
-    "check-not-run",
-    Severity.NOTE,
-    "doctor has skipped a check, because it could not read a file or reach a server that the check needs.",
-    "run `sudo backstay doctor` on the host where etcd runs; if etcd's data is in an unusual directory, add "
-    "--data-dir DIR",
-)
-NO_INSTALLATION = declare(
-    "no-installation",
-    Severity.ERROR,
-    "No etcd was found in the usual places of this host. It may run on another host, or somebody may have moved its manifest "
-    "away.",
-    "run doctor on the host where etcd runs; or add --endpoints URL for a running etcd, --data-dir DIR for its data, or "
-    "--snapshot FILE for a backup",
-)
-MANAGER_WAITS = declare(
-    "manager-waits",
-    Severity.ERROR,
-    "The etcd-manager of kops has not started etcd yet.",
-    "read the end of /var/log/etcd.log: etcd-manager may be waiting for its volume, for the other hosts, or for a command to "
-    "restore a backup",
-)
-NOTHING_STARTS_ETCD = declare(
-    "nothing-starts-etcd",
-    Severity.ERROR,
-    "Nothing on this host starts etcd: its container, systemd unit or manifest is gone. Its data still exists.",
-    "copy the data directory first, because an installer may delete it; then install etcd again with the original installer of "
-    "this cluster, and specify the same data directory",
-)
-UNIT_UNREADABLE = declare(
-    "unit-unreadable",
-    Severity.ERROR,
-    "systemd cannot start etcd, because etcd's unit has a mistake, or names a file that does not exist.",
-    "create the missing file, or correct the unit; then run `sudo systemctl daemon-reload`, and start etcd",
-)
-SEVERAL_INSTALLATIONS = declare(
-    "several-installations",
-    Severity.WARNING,
-    "This host has more than one etcd or data directory. If you repair the wrong one, you can lose data.",
-    "run doctor with --data-dir DIR, where DIR is the data directory of the etcd that you mean; --etcd-servers in the API "
-    "server's manifest shows which etcd Kubernetes uses",
-)
-NO_ETCD_HERE = declare(
-    "no-etcd-here",
-    Severity.NOTE,
-    "This k3s or RKE2 server stores its Kubernetes objects in another database or on other hosts, so there is no etcd to check "
-    "here.",
-    "back up that database; if it is SQLite, stop the server and copy `server/db` and `server/token` from the "
-    "server's data directory",
-)
-SERVER_NOT_RUNNING = declare(
-    "server-not-running",
-    Severity.ERROR,
-    "The k3s or RKE2 server of this host does not run.",
-    "start the server with `sudo systemctl start UNIT`, where UNIT is its systemd unit; if it exits again, `sudo journalctl -u "
-    "UNIT` shows why",
-)
-PERMISSION_MISSING = declare(
-    "permission-missing",
-    Severity.WARNING,
-    "This user has no permission to read etcd's settings or data, so doctor cannot check them.",
-    "run `sudo backstay doctor`",
-)
-UNIT_MASKED = declare(
-    "unit-masked",
-    Severity.ERROR,
-    "systemd does not start etcd, because somebody has masked etcd's unit. etcd's data still exists.",
-    "if this unit should run etcd, remove the mask with `sudo backstay doctor --fix`",
-)
-RECOVERY_OPEN = declare(
-    "recovery-open",
-    Severity.ERROR,
-    "A recovery of this host was started with `backstay recover`, but is not finished. It may have moved manifests or "
-    "data.",
-    "to finish an interrupted recovery, run `sudo backstay recover --resume`. To undo it, or to finish an interrupted rollback, "
-    "run `sudo backstay recover --rollback`. If this host only waits after --stand-by, continue the recovery on the other "
-    "hosts",
-)
-PKI_NOT_RESTORED = declare(
-    "pki-not-restored",
-    Severity.WARNING,
-    "The recovered cluster runs with other keys than it had, so its nodes and users are locked out. A new installation has "
-    "made these keys, and the recovery has left them in place.",
-    "`sudo backstay recover --pki restore` puts the saved keys back. If all nodes and users have the new ones, add this code to "
-    "`accept_warnings` instead",
-)
-REPAIR_OPEN = declare(
-    "repair-open",
-    Severity.ERROR,
-    "A repair of this host was started with `backstay doctor --fix`, but is not finished.",
-    "`sudo backstay doctor --fix` finishes the repair; `sudo backstay doctor --undo` takes it back",
-)
 
 
 @check("installation", "the installation, and an unfinished recovery or repair")

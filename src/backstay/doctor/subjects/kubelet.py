@@ -9,10 +9,19 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.settings import Draft
 from backstay.doctor.repairs.steps import Move, Repair, RestartPod, WriteFile, text_of
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
-from backstay.doctor.subjects.process import ETCD_NOT_RUNNING
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import READ_ONLY, ROUTINE, advice, fragment, suggest
 from backstay.errors.unknown import Unknown
+from backstay.findings.doctor_control_plane import (
+    CGROUPS_UNSUITABLE,
+    ENDED_FROM_OUTSIDE,
+    IMAGE_MISSING,
+    KUBELET_FAILS,
+    MANIFEST_COPY,
+    MANIFEST_MISSING,
+    POD_NOT_STARTED,
+)
+from backstay.findings.doctor_host import ETCD_NOT_RUNNING
 from backstay.host.bootstrap_guard_manifest import EXISTING, STATE
 from backstay.host.control_plane import ETCD
 from backstay.host.discovery import HostFiles, Installation, InstallationKind
@@ -21,58 +30,6 @@ from backstay.host.discovery.static_pod import read_etcd
 from backstay.host.images import ImageState
 from backstay.host.member.find import data_directories_of
 from backstay.host.service_commands import control
-
-MANIFEST_COPY = declare(
-    "manifest-copy",
-    Severity.WARNING,
-    "The kubelet's manifest directory contains a copy of a manifest. The kubelet also reads files that end "
-    "in `.bak`, so it may start the pod with the old settings of the copy.",
-    "move the copy out of the kubelet's manifest directory",
-)
-MANIFEST_MISSING = declare(
-    "manifest-missing",
-    Severity.ERROR,
-    "The kubelet does not start etcd, because etcd's manifest is missing from the kubelet's manifest directory, or is "
-    "not valid. Often somebody has moved the manifest away to stop etcd, or made a mistake while editing it.",
-    "move the manifest back, or correct it. If the manifest is gone but etcd's data exists, write a new manifest with "
-    "`sudo kubeadm init phase etcd local`. If you created the cluster with a configuration file, add --config FILE. "
-    "Without that option, the data must be in /var/lib/etcd",
-)
-KUBELET_FAILS = declare(
-    "kubelet-fails",
-    Severity.ERROR,
-    "The kubelet, which starts etcd on this host, exits at once or cannot start containers.",
-    "correct the problem that the kubelet's log names, then run `sudo systemctl restart kubelet`",
-)
-IMAGE_MISSING = declare(
-    "image-missing",
-    Severity.ERROR,
-    "This host lacks an image that a pod of the control plane needs. The kubelet cannot start or restart the pod, unless it "
-    "can download the image. The kubelet may have deleted the image, because the disk was nearly full.",
-    "download the image, or import it from another host; if the image's name is wrong, correct the manifest",
-)
-POD_NOT_STARTED = declare(
-    "pod-not-started",
-    Severity.ERROR,
-    "The kubelet runs and etcd's manifest exists, but the kubelet has not started etcd's container.",
-    "read `journalctl -u kubelet`: the image of etcd may be missing, or the container runtime may have stopped",
-)
-ENDED_FROM_OUTSIDE = declare(
-    "ended-from-outside",
-    Severity.ERROR,
-    "Another program stops etcd within minutes of each start.",
-    "correct what doctor's row `supervisor` shows; if a large database starts slowly, allow more time in the startup probe or "
-    "in TimeoutStartSec=",
-)
-CGROUPS_UNSUITABLE = declare(
-    "cgroups-unsuitable",
-    Severity.ERROR,
-    "The kubelet, k3s or RKE2 exits at once, so nothing starts etcd. Either the kernel's memory cgroup is not available, or the "
-    "kubelet refuses to run with cgroup v1.",
-    "read the log of the program that exits. If the log names the memory cgroup, add the parameters cgroup_memory=1 and "
-    "cgroup_enable=memory to the kernel's command line. If the log says that the host uses cgroup v1, switch the host to cgroup "
-    "v2. In both cases, restart the host",
-)
 
 _WRITE_MANIFEST = suggest(ROUTINE, "sudo kubeadm init phase etcd local")
 _RUNTIMES = {

@@ -11,10 +11,21 @@ from backstay.doctor import recovery, service, signatures
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
-from backstay.doctor.signatures import SERVER_REFUSES, Signature
-from backstay.doctor.subjects import disk, kubelet, members, process, quorum, tls
+from backstay.doctor.signatures import Signature
+from backstay.doctor.subjects import kubelet, tls
 from backstay.doctor.vitals.log_events import PHRASES, EventKind
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.doctor_cluster import NO_QUORUM, NOBODY_TO_JOIN
+from backstay.findings.doctor_control_plane import ENDED_FROM_OUTSIDE, POD_NOT_STARTED
+from backstay.findings.doctor_host import (
+    CERTIFICATE_REFUSED,
+    LAST_ERROR,
+    OUT_OF_MEMORY,
+    SERVER_FAILED,
+    SERVER_REFUSES,
+    SOLVED,
+)
+from backstay.findings.doctor_storage import SYNC_CRITICAL
 from backstay.host.discovery import InstallationKind
 from backstay.host.images import ImageState
 from backstay.host.journald import KLOG
@@ -31,20 +42,8 @@ FEWEST_KILLS = 2
 """If a signal has ended etcd only once, somebody may have stopped it. With a wrong cgroup driver, or a start that systemd still
 waits for, even once is a problem."""
 
-LAST_ERROR = declare(
-    "etcd-last-error",
-    Severity.NOTE,
-    "The log of etcd ends with an error that doctor does not know.",
-    "read the lines before the error in etcd's log; `backstay explain MESSAGE` may explain the error",
-)
-SERVER_FAILED = declare(
-    "server-failed",
-    Severity.ERROR,
-    "k3s or RKE2 exits soon after its start, for a reason that doctor does not know.",
-    "in the journal of the server, read the lines before its last error",
-)
 
-_ONLY_EFFECTS = (members.NOBODY_TO_JOIN, tls.CERTIFICATE_REFUSED)
+_ONLY_EFFECTS = (NOBODY_TO_JOIN, CERTIFICATE_REFUSED)
 """Their reason may be in an earlier line about the network."""
 _CLOCK_STEP = timedelta(seconds=1)
 _DIFFERENT = re.compile(r"critical configuration mismatched: ([\w -]+)", re.IGNORECASE)
@@ -63,25 +62,25 @@ def etcd_log(facts: Facts) -> Iterator[Finding]:
     is_ended &= facts.kind is not InstallationKind.MANUAL  # a signal is the usual way to stop that one
     is_cut_off = facts.live is not None and facts.live.cut_off
     if facts.serves and not is_cut_off:  # it may serve for some minutes before the next signal
-        yield from [kubelet.ENDED_FROM_OUTSIDE.at(log.place, ended)] if is_ended else []
+        yield from [ENDED_FROM_OUTSIDE.at(log.place, ended)] if is_ended else []
         return
     if (reason := _newest_reason(log, facts)) is not None:
         yield reason
         return
     slow = [line for line in log.lines[-_NEWEST:] if says(PHRASES[EventKind.SLOW_SYNC], line)]
     if len(slow) >= FEWEST_REPEATS and facts.etcd_processes and all(peer.listens for peer in facts.peers):
-        yield disk.SYNC_CRITICAL.at(log.place, f"{len(slow)} slow writes, the last one: {slow[-1][:LONGEST]}")
+        yield SYNC_CRITICAL.at(log.place, f"{len(slow)} slow writes, the last one: {slow[-1][:LONGEST]}")
     is_trying = facts.etcd_processes or (log.killed and not all(peer.listens for peer in facts.peers))
     if (
         is_trying
         and not facts.serves
         and sum("is starting a new election" in line for line in log.lines) >= FEWEST_REPEATS
     ):
-        yield quorum.NO_QUORUM.at(log.place, "this member tries again and again to elect a leader")
+        yield NO_QUORUM.at(log.place, "this member tries again and again to elect a leader")
     elif is_ended and any("code=exited, status=137" in line for line in log.lines):
-        yield process.OUT_OF_MEMORY.at(log.place, ended.replace("a signal", "SIGKILL"))
+        yield OUT_OF_MEMORY.at(log.place, ended.replace("a signal", "SIGKILL"))
     elif is_ended:
-        yield kubelet.ENDED_FROM_OUTSIDE.at(log.place, ended)
+        yield ENDED_FROM_OUTSIDE.at(log.place, ended)
     elif log.last_error:
         yield LAST_ERROR.at(log.place, log.last_error)
 
@@ -108,7 +107,7 @@ def kubelet_log(facts: Facts) -> Iterator[Finding]:
         error = next(
             (f"; the kubelet's last error about it: {message_of(line)}" for line in errors if "etcd" in line), ""
         )
-        yield kubelet.POD_NOT_STARTED.at(
+        yield POD_NOT_STARTED.at(
             str(facts.installation), f"other pods have logs on this host, but etcd's pod has none{error}"
         )
 
@@ -143,11 +142,9 @@ def _newest_reason(log: Log, facts: Facts) -> Finding | None:
                 has_restarted = True
         elif not _still_holds(signature, log, number, facts):
             if effect is None and not has_restarted and not facts.etcd_processes:
-                return process.SOLVED.at(log.place, log.quote(number))
+                return SOLVED.at(log.place, log.quote(number))
         elif signature.proves in _ONLY_EFFECTS:
-            effect = (
-                effect if effect and signature.proves is members.NOBODY_TO_JOIN else signature.finding(log.place, line)
-            )
+            effect = effect if effect and signature.proves is NOBODY_TO_JOIN else signature.finding(log.place, line)
         elif effect is None or signature.is_about_network:
             return tls.charged_to_its_host(signature.finding(log.place, line), line, facts)
     return effect

@@ -10,14 +10,38 @@ from backstay.doctor.cluster_state import state_of
 from backstay.doctor.facts import Answer, EarlierHistory, Facts, StoredFacts
 from backstay.doctor.repairs.steps import Promote, RemoveLearner, Repair, SetPeerUrls
 from backstay.doctor.rule import Advice, Decision, check, rule
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, Command, advice, suggest
 from backstay.errors.unknown import Unknown, known
 from backstay.etcd.messages.results import Member
-from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
+from backstay.findings.backup_contents import HISTORY_BREAK
+from backstay.findings.doctor_cluster import (
+    ALREADY_MEMBER,
+    BEGUN_APART,
+    CLUSTER_EMPTIED,
+    CLUSTER_MISMATCH,
+    EVEN_MEMBERS,
+    LEARNER,
+    LEARNER_NOT_STARTED,
+    LEARNER_WAITS,
+    MANIFEST_UNSEALED,
+    MEMBER_AHEAD,
+    MEMBER_BEHIND,
+    MEMBER_DIFFERS,
+    MEMBER_DOUBLED,
+    MEMBER_LIST_DAMAGED,
+    MEMBER_REMOVED,
+    MEMBER_WENT_BACK,
+    MEMBERS_DIFFER_FROM_MANIFEST,
+    MEMBERS_NOT_JOINED,
+    NOBODY_TO_JOIN,
+    PEER_URL_DEFAULT,
+    SERVER_ADDRESS_OLD,
+    TWO_CLUSTERS,
+)
+from backstay.findings.etcd_files import DIRECTORY_NO_MEMBER
 from backstay.history.events import joined
-from backstay.history.holds import HISTORY_BREAK
-from backstay.host.bootstrap_guard_manifest import EXISTING, MEMBERS, STATE, is_guarded
+from backstay.host.bootstrap_guard_manifest import MEMBERS, STATE, is_guarded
 from backstay.host.discovery import InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.https.loopback import is_loopback
@@ -25,179 +49,6 @@ from backstay.text.values import hex_id
 from backstay.verdict.membership import name_of, serving_clusters
 from backstay.verdict.state import FIRST_REVISION, MemberState
 from backstay.verdict.writes import lacks_writes
-
-TWO_CLUSTERS = declare(
-    "two-clusters",
-    Severity.ERROR,
-    "The control-plane hosts form separate etcd clusters. Usually some hosts still run on the old data after a recovery, or "
-    "each host has restored a backup without --initial-cluster. An API server that has the addresses of both clusters writes "
-    "some objects to one cluster and some to the other.",
-    "choose the cluster to keep (after a recovery, the recovered one); keys that exist only in the other cluster are lost. On "
-    "each host of the other cluster, run `sudo backstay recover --stand-by`, then `sudo backstay recover --join URL --founder "
-    "ID`, with the client address and the id of a member of the cluster that you keep",
-)
-CLUSTER_EMPTIED = declare(
-    "cluster-emptied",
-    Severity.ERROR,
-    "etcd has lost data: its disk was emptied or replaced by an older one, or somebody has deleted all keys. Kubernetes may "
-    "look healthy, although its objects are gone. doctor has found this by comparing the running cluster with a backup.",
-    "if the old cluster still works on other hosts, join it: `sudo backstay recover --join URL`. If it does not, run `sudo "
-    "backstay recover` on a host that still has the old data. If no host has it, run `sudo backstay recover` here to restore "
-    "a backup",
-)
-MEMBERS_NOT_JOINED = declare(
-    "members-not-joined",
-    Severity.WARNING,
-    "The cluster was recovered on this host, and the other hosts have not joined it. Until they do, everything depends on one "
-    "disk.",
-    "on each other host, run `sudo backstay recover --join URL --founder ID`, with the client address and the id of this member",
-)
-MEMBER_REMOVED = declare(
-    "member-removed",
-    Severity.ERROR,
-    "etcd exits soon after each start, because the running cluster no longer lists this member. Somebody has removed the "
-    "member, or has recovered the cluster without it.",
-    "let this host join the cluster again: `sudo backstay recover --join URL`, where URL is the client address of a "
-    "running member; the old data is moved to another directory",
-)
-MANIFEST_UNSEALED = declare(
-    "manifest-unsealed",
-    Severity.NOTE,
-    "If this host loses its etcd data, its etcd may create a new, empty cluster beside the running one. The API server of "
-    "this host then shows a Kubernetes without objects. The flag --initial-cluster-state=existing prevents this, but is missing "
-    "here. kubeadm can remove the flag at each upgrade.",
-    f"add --{STATE}={EXISTING} to etcd's settings, and again after each `kubeadm upgrade`",
-)
-CLUSTER_MISMATCH = declare(
-    "cluster-mismatch",
-    Severity.ERROR,
-    "The other members refuse this member, because its data belongs to another cluster (`cluster ID mismatch`). This "
-    "can happen if only one member was restored from a backup.",
-    "let this host join the cluster of the others: `sudo backstay recover --join URL`, where URL is the client address "
-    "of a running member; the old data is moved to another directory",
-)
-MEMBER_WENT_BACK = declare(
-    "member-went-back",
-    Severity.ERROR,
-    "etcd panics, because its data is older than the other members expect. Often the disk was reset to an earlier "
-    "state, for example by restoring a snapshot of the virtual machine.",
-    "let this host join the cluster again: `sudo backstay recover --join URL`, where URL is the client address of a "
-    "running member; nothing is lost, because the other members have all data",
-)
-MEMBER_BEHIND = declare(
-    "member-behind",
-    Severity.WARNING,
-    "The other members run, but etcd on this host has stopped or keeps crashing. So the data of this member is out of date.",
-    "correct what doctor's row `last end` shows; if the member's data is damaged, replace it with a copy from the other "
-    "members: `sudo backstay recover --join URL`, where URL is the client address of a running member",
-)
-MEMBER_AHEAD = declare(
-    "member-ahead",
-    Severity.ERROR,
-    "This member has acknowledged writes that the serving members lack. Their disks were emptied or restored while this host was "
-    "off, or somebody has recovered the cluster without it. If this member started, raft could mix both histories.",
-    "do not start etcd on this host. With the option --hosts, `backstay recover` shows the data of each member, and asks "
-    "which one to keep",
-)
-MEMBER_DIFFERS = declare(
-    "member-differs",
-    Severity.ERROR,
-    "etcd does not start, because it has compared its data with the other members and found a difference (initial "
-    "corruption check).",
-    "let this host join the cluster again: `sudo backstay recover --join URL`, where URL is the client address of a "
-    "running member; the old data is moved to another directory",
-)
-ALREADY_MEMBER = declare(
-    "already-member",
-    Severity.ERROR,
-    "etcd has no data and cannot join its cluster. Either this host has lost its data and the cluster still lists its old "
-    "member, or --initial-cluster does not list the same members as the cluster.",
-    "let this host join the cluster again: `sudo backstay recover --join URL`, where URL is the client address of a "
-    "running member; nothing is lost, because the other members have all data",
-)
-NOBODY_TO_JOIN = declare(
-    "nobody-to-join",
-    Severity.ERROR,
-    "etcd has no data and is configured to join a cluster, but no member of this cluster answers.",
-    "if the cluster has other members, start them first; if no member has data, restore a backup with `sudo backstay recover "
-    "--from SOURCE`, where SOURCE is a snapshot file or a repository",
-)
-BEGUN_APART = declare(
-    "begun-apart",
-    Severity.ERROR,
-    "The members belong to different clusters, because --initial-cluster or --initial-cluster-token was not the same on all "
-    "hosts. No member has stored a key yet.",
-    "write the same --initial-cluster and --initial-cluster-token on all hosts; then start each etcd again with a new, empty "
-    "data directory",
-)
-LEARNER = declare(
-    "learner",
-    Severity.NOTE,
-    "A member is a learner: it copies the data, but does not vote and does not count for the quorum.",
-    "when the learner has copied all data, run `sudo backstay doctor --fix` on its host, to make it a voting member",
-)
-LEARNER_WAITS = declare(
-    "learner-waits",
-    Severity.ERROR,
-    "This member refuses writes and normal reads, because it is a learner: it has joined the cluster, but nobody has made it a "
-    "voting member.",
-    "make it a voting member, as `sudo backstay doctor --fix` does",
-)
-LEARNER_NOT_STARTED = declare(
-    "learner-not-started",
-    Severity.WARNING,
-    "A learner (a new member that does not vote yet) was added, but has never started. Often a join was interrupted. By "
-    "default, etcd allows only one learner, so no other host can join as a learner.",
-    "start etcd on the host of this learner, or remove the learner with `sudo backstay doctor --fix`",
-)
-MEMBERS_DIFFER_FROM_MANIFEST = declare(
-    "members-differ-from-manifest",
-    Severity.NOTE,
-    "--initial-cluster in etcd's manifest or unit does not list the same members as the cluster. etcd uses this flag only when "
-    "it starts without data.",
-    "correct --initial-cluster in etcd's manifest or unit; this is not urgent",
-)
-EVEN_MEMBERS = declare(
-    "even-members",
-    Severity.NOTE,
-    "The cluster has an even number of voting members. With one member fewer, it would tolerate just as many failures: a "
-    "cluster of 4 survives the loss of only one member, like a cluster of 3.",
-    "add or remove one member, so that the number is odd",
-)
-MEMBER_DOUBLED = declare(
-    "member-doubled",
-    Severity.WARNING,
-    "The cluster lists two members with the same name or the same peer address. Often one of them belongs to a host that was "
-    "replaced; an upgrade to etcd 3.6 can also bring back a removed member. If one of the two does not run, the cluster "
-    "tolerates fewer failures, and new members may not be able to join.",
-    "`sudo backstay ctl endpoint status --cluster -w table` shows the IDs of the members that run; if it shows only one of the "
-    "two, save a snapshot, and remove the other at a quiet time (etcd 3.6 may crash once when you do); if it shows both, give "
-    "one of them another --name",
-)
-MEMBER_LIST_DAMAGED = declare(
-    "member-list-damaged",
-    Severity.ERROR,
-    "etcd panics at each start, because the list of members in its data contradicts its write-ahead log. This can happen after "
-    "a restore or a reset of the cluster, and through defects of etcd 3.5. The keys and values are not affected.",
-    "if most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If this is the only "
-    "member, run `sudo backstay recover --from DIR`. That keeps all keys, and writes a new "
-    "list of members. Otherwise see `backstay recover --help`",
-)
-PEER_URL_DEFAULT = declare(
-    "peer-url-default",
-    Severity.WARNING,
-    "The cluster lists this member with the peer URL http://localhost:2380, so members on other hosts cannot connect to it. "
-    "Usually somebody has restored a backup without --initial-cluster. If that was done on several hosts, each of them now runs "
-    "a separate cluster.",
-    "correct the address with `sudo backstay doctor --fix --cause server-address-old`, then run doctor on the other hosts",
-)
-SERVER_ADDRESS_OLD = declare(
-    "server-address-old",
-    Severity.ERROR,
-    "k3s or RKE2 does not start Kubernetes, because this host has a new address, and etcd's list of members has the old one "
-    "(`not a member of the etcd cluster`).",
-    "write the new address into the list, as `sudo backstay doctor --fix` does; the server continues within seconds",
-)
 
 _OTHER_CLUSTER = re.compile(r"cluster[- ]ID[- ]mismatch", re.IGNORECASE)
 _LISTED = re.compile(r"PeerURLs:\[([^\]]*)\][^}]*\} Attributes:\{Name:(\S*) ClientURLs:")

@@ -14,9 +14,22 @@ from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.repairs.steps import Move, Step, StopUnit
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import REFUSALS
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import READ_ONLY, Command, suggest
 from backstay.errors.unknown import Unknown
+from backstay.findings.doctor_cluster import (
+    ADDRESS_NOT_HERE,
+    NAME_UNRESOLVED,
+    NO_CLIENT_CERTIFICATE,
+    OPEN_CLIENT_PORT,
+    OTHER_CLIENTS,
+    PACKET_LOSS,
+    PEER_PORT_LOCAL,
+    PEER_SCHEME,
+    PEERS_BLOCKED,
+    PORT_TAKEN,
+    PROXY_BETWEEN_MEMBERS,
+)
 from backstay.host import Listener
 from backstay.host.discovery import HostFiles, Installation, InstallationKind, etcd_flags, systemd_unit
 from backstay.host.discovery.urls import (
@@ -38,83 +51,7 @@ from backstay.host.logs import Log, message_of
 from backstay.host.member.processes import data_directory_of
 from backstay.https.loopback import is_loopback
 from backstay.https.proxies import UnsupportedProxy, proxy_for
-from backstay.recover.host.reachability import OPEN_THE_PORTS
 from backstay.runtime import file_status
-
-PORT_TAKEN = declare(
-    "port-taken",
-    Severity.ERROR,
-    "Another program uses a port that etcd needs, so etcd cannot start.",
-    "run `sudo ss -tanp` to see which program uses the port; stop that program, then start etcd",
-)
-ADDRESS_NOT_HERE = declare(
-    "address-not-here",
-    Severity.ERROR,
-    "etcd cannot start, because its settings tell it to listen on an IP address that this host does not have. Often the "
-    "host has moved to another network.",
-    "if the old IP address is still free, give it to this host again; otherwise write the new address into etcd's settings and "
-    "certificates",
-)
-NAME_UNRESOLVED = declare(
-    "name-unresolved",
-    Severity.ERROR,
-    "etcd cannot use a host name, because DNS and /etc/hosts have no address for this name, or a wrong one.",
-    "correct the name in DNS, or add a line with its address to /etc/hosts on each host; then restart etcd",
-)
-PROXY_BETWEEN_MEMBERS = declare(
-    "proxy-between-members",
-    Severity.ERROR,
-    "etcd connects to the other members through a proxy, because its environment has HTTP_PROXY or HTTPS_PROXY.",
-    "remove these variables from etcd's unit or manifest, or add the addresses of all members to NO_PROXY; then restart etcd",
-)
-PEERS_BLOCKED = declare(
-    "peers-blocked",
-    Severity.ERROR,
-    "Members of etcd run, but do not reach each other's peer port (usually 2380). Often a firewall allows only the client "
-    "port.",
-    OPEN_THE_PORTS,
-)
-PACKET_LOSS = declare(
-    "packet-loss",
-    Severity.WARNING,
-    "The network between the members loses packets. No port is closed, because some connections succeed.",
-    "look for a full or lossy link: errors and drops of the interfaces, a bad cable, or a full table of conntrack",
-)
-PEER_PORT_LOCAL = declare(
-    "peer-port-local",
-    Severity.ERROR,
-    "The other members cannot reach this member, because --listen-peer-urls has only an address of the loopback interface.",
-    "write the IP address of this host into --listen-peer-urls; then restart etcd",
-)
-PEER_SCHEME = declare(
-    "peer-scheme",
-    Severity.ERROR,
-    "The members of etcd cannot talk to each other, because some use http and others use https.",
-    "see whether the peer URLs in the cluster's list of members begin with http or https; on all hosts, use that scheme in "
-    "--listen-peer-urls and --initial-advertise-peer-urls",
-)
-OPEN_CLIENT_PORT = declare(
-    "open-client-port",
-    Severity.WARNING,
-    "etcd's client port can be reached from other hosts and requires no client certificate. Unless etcd requires a password, "
-    "anybody on the network can read and write everything.",
-    "in etcd's settings, use only https in --listen-client-urls, and set --cert-file, --key-file, --client-cert-auth "
-    "and --trusted-ca-file; until then, let the firewall allow only etcd's clients and members on this port",
-)
-NO_CLIENT_CERTIFICATE = declare(
-    "no-client-certificate",
-    Severity.WARNING,
-    "etcd requires no client certificate. Unless it requires a password, every user of this host can read and write everything.",
-    "in etcd's settings, use only https in --listen-client-urls, and set --cert-file, --key-file, --client-cert-auth "
-    "and --trusted-ca-file",
-)
-OTHER_CLIENTS = declare(
-    "other-clients",
-    Severity.NOTE,
-    "Programs other than the API server and etcd are connected to etcd's client port.",
-    "check that each of these programs needs etcd. Some network plugins and monitoring tools need it, but applications should "
-    "not use the etcd of Kubernetes",
-)
 
 _CORRECT_CLIENT_NAME = (
     "add the name in --advertise-client-urls to DNS or /etc/hosts, or advertise another address; until then, clients that use "

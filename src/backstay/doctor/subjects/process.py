@@ -12,10 +12,30 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.steps import Repair, Resume, SetAccess
 from backstay.doctor.rule import Advice, Decision, Rule, check, manual, rule
 from backstay.doctor.subjects import data
-from backstay.doctor.subjects.tls import PEER_CERTIFICATE_WRONG
-from backstay.errors.findings import Finding, FindingKind, Severity, declare
+from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, advice, suggest
 from backstay.errors.unknown import Unknown
+from backstay.findings.doctor_host import (
+    CONTAINER_UNUSABLE,
+    CREDENTIALS_REFUSED,
+    DATABASE_LOCKED,
+    DEPENDENCY_FAILED,
+    ETCD_NOT_LISTENING,
+    ETCD_NOT_RUNNING,
+    FEW_FILES,
+    MEMORY_REFUSED,
+    NOTICE_IGNORED,
+    OUT_OF_MEMORY,
+    PEER_CERTIFICATE_WRONG,
+    PROCESS_STOPPED,
+    PROCESSOR_UNSUPPORTED,
+    PROGRAM_INCOMPATIBLE,
+    PROGRAM_UNUSABLE,
+    SERVICE_TYPE_WRONG,
+    SOLVED,
+    THREADS_REFUSED,
+    UNIT_COMMAND_FAILED,
+)
 from backstay.host.discovery import InstallationKind
 from backstay.host.discovery.urls import port_of
 from backstay.host.logs import BEGINS, Log
@@ -31,129 +51,6 @@ REFUSALS = (
     errors.CredentialsUnreadable,
 )
 
-ETCD_NOT_RUNNING = declare(
-    "etcd-not-running",
-    Severity.ERROR,
-    "etcd is installed on this host, but does not run.",
-    "if doctor reports other errors, repair them first; then start etcd (static pod: `sudo systemctl restart kubelet`; "
-    "systemd: `sudo systemctl start etcd`)",
-)
-ETCD_NOT_LISTENING = declare(
-    "etcd-not-listening",
-    Severity.ERROR,
-    "etcd runs, but does not answer clients yet: it is still starting, or waits for the other members.",
-    "wait a minute; if etcd still does not answer, read the end of its log",
-)
-PROCESS_STOPPED = declare(
-    "process-stopped",
-    Severity.ERROR,
-    "A signal has suspended the process of etcd: the process still exists, but does nothing.",
-    "resume the process with the signal CONT, as `sudo backstay doctor --fix` does",
-)
-CREDENTIALS_REFUSED = declare(
-    "credentials-refused",
-    Severity.ERROR,
-    "etcd's port is open, but the credentials that doctor uses fail.",
-    "run `sudo backstay doctor`, so that doctor can read etcd's TLS keys; or name other credentials with --cacert, --cert and "
-    "--key, or with --user",
-)
-PROCESSOR_UNSUPPORTED = declare(
-    "processor-unsupported",
-    Severity.ERROR,
-    "etcd does not start on this type of processor unless the environment variable ETCD_UNSUPPORTED_ARCH allows it.",
-    "in etcd's manifest or unit, set ETCD_UNSUPPORTED_ARCH to the processor type that etcd's log shows, such as `arm`",
-)
-FEW_FILES = declare(
-    "few-files",
-    Severity.ERROR,
-    "etcd does not start, because its limit of open files is too low.",
-    "set LimitNOFILE=65536 in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
-)
-DATABASE_LOCKED = declare(
-    "database-locked",
-    Severity.ERROR,
-    "Another process has locked etcd's database or write-ahead log. etcd cannot start until that process releases the lock.",
-    "end the process that holds the lock; often it is a second etcd, or a tool that reads the database",
-)
-PROGRAM_UNUSABLE = declare(
-    "program-unusable",
-    Severity.ERROR,
-    "systemd cannot run the program in etcd's unit: for example, the program is not executable, or a file, directory or user "
-    "that the unit names does not exist.",
-    "create the missing file, directory or user, or correct etcd's unit and run `sudo systemctl daemon-reload`; then start etcd",
-)
-CONTAINER_UNUSABLE = declare(
-    "container-unusable",
-    Severity.ERROR,
-    "docker has created etcd's container, but cannot start it. A common cause is that the word `etcd` is missing before etcd's "
-    "flags, so docker takes the first flag for the name of the program.",
-    "read docker's error message, and correct the problem that it names. If docker tries to run a flag as a program, write "
-    "`etcd` between the name of the image and the flags",
-)
-OUT_OF_MEMORY = declare(
-    "out-of-memory",
-    Severity.ERROR,
-    "etcd ends abruptly, because it needs more memory than this host has, or than its systemd unit or container "
-    "may use.",
-    "give etcd more memory: raise MemoryMax= in its systemd unit or the memory limit of its container, or stop other "
-    "programs on this host",
-)
-SERVICE_TYPE_WRONG = declare(
-    "service-type-wrong",
-    Severity.ERROR,
-    "systemd stops etcd after the start timeout, because the Type= in etcd's unit is wrong: systemd waits until the program "
-    "forks or exits, and etcd does neither.",
-    "set Type=notify in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
-)
-MEMORY_REFUSED = declare(
-    "memory-refused",
-    Severity.ERROR,
-    "The kernel refuses to map etcd's database into memory. By default, etcd reserves 10 GiB of virtual memory for the "
-    "database, although it usually uses far less.",
-    "delete `ulimit -v` from etcd's start script, or LimitAS= from its unit; after a change of the unit, run `sudo systemctl "
-    "daemon-reload`; then start etcd",
-)
-THREADS_REFUSED = declare(
-    "threads-refused",
-    Severity.ERROR,
-    "etcd cannot create threads, because the process limit of its unit, its user or its container is too low, or because an old "
-    "container runtime forbids the necessary system call.",
-    "set TasksMax=infinity and LimitNPROC=infinity in etcd's unit, and run `sudo systemctl daemon-reload`; for a container, "
-    "raise its limit of processes, or update docker and libseccomp",
-)
-PROGRAM_INCOMPATIBLE = declare(
-    "program-incompatible",
-    Severity.ERROR,
-    "The program of etcd does not run on this host: it is built for another processor, or it needs another C library.",
-    "install etcd's official release for the processor of this host. That release needs no C library. If this host is a virtual "
-    "machine, also try the CPU type `host` in the hypervisor",
-)
-DEPENDENCY_FAILED = declare(
-    "dependency-failed",
-    Severity.ERROR,
-    "systemd has not started etcd, because etcd's unit depends on a unit that has failed, such as the mount of a disk.",
-    "`systemctl list-units --failed` shows the other unit: repair and start it, then start etcd",
-)
-NOTICE_IGNORED = declare(
-    "notice-ignored",
-    Severity.ERROR,
-    "systemd stops etcd after the start timeout. etcd has reported that it is ready, but systemd ignores this report, because "
-    "the unit starts etcd through a shell or another program.",
-    "set NotifyAccess=all in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
-)
-UNIT_COMMAND_FAILED = declare(
-    "unit-command-failed",
-    Severity.ERROR,
-    "systemd does not start etcd, or stops it again, because another command of its unit fails (ExecStartPre=, ExecStartPost=).",
-    "`systemctl status UNIT` shows the command and its message: remove the cause of its failure, or correct the unit and run "
-    "`sudo systemctl daemon-reload`; then start etcd",
-)
-SOLVED = declare(
-    "last-failure-solved",
-    Severity.NOTE,
-    "etcd has exited because of a problem that no longer exists, and has not started since.",
-    "start etcd; if it exits again, run `sudo backstay doctor` again",
-)
 
 _SHARE_THE_NETWORK = (
     "let etcd use the network of its host: `hostNetwork: true` in its manifest, and no PrivateNetwork= in its unit. If "

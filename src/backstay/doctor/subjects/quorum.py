@@ -11,10 +11,21 @@ from backstay.doctor.recovery import listed
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
 from backstay.doctor.subjects.process import REFUSALS
 from backstay.doctor.vitals.symptoms import Sign, find_symptoms
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, advice, on_host, suggest
 from backstay.errors.timeouts import is_timeout
 from backstay.etcd.connection_options import Endpoint
+from backstay.findings.doctor_cluster import (
+    ALARM_CORRUPT,
+    HASHES_DIFFER,
+    MEMBER_LAGS,
+    MEMBER_NOT_STARTED,
+    MEMBER_SLOW,
+    MEMBER_UNREACHABLE,
+    MEMBERS_MOVED,
+    NO_LEADER,
+    NO_QUORUM,
+)
 from backstay.host.discovery import Installation
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
 from backstay.host.logs import Log
@@ -28,79 +39,6 @@ LAG_LIMIT = 5000
 
 TIMEOUT = "timed out"
 """The beginning of the evidence of `MEMBER_UNREACHABLE` if the member may only be slow."""
-MEMBER_UNREACHABLE = declare(
-    "member-unreachable",
-    Severity.ERROR,
-    "A member of etcd does not answer at its client address.",
-    "run `sudo backstay doctor` on the host of this member; if etcd runs on that host, check the network and the "
-    "firewall between the hosts",
-)
-NO_QUORUM = declare(
-    "no-quorum",
-    Severity.ERROR,
-    "etcd runs, but cannot answer writes or normal (linearizable) reads, because it has no leader. To elect a leader, more "
-    "than half of all members must run and reach each other.",
-    "start the other members first; only if they cannot run again, create a new cluster from the best remaining data. `backstay "
-    "recover --help` has an example with three hosts",
-)
-NO_LEADER = declare(
-    "no-leader",
-    Severity.ERROR,
-    "A member of etcd has no leader, so it accepts no writes.",
-    "start the members that are down, until more than half of all members run; if enough run, check that they reach each "
-    "other's peer port (usually 2380)",
-)
-MEMBER_LAGS = declare(
-    "member-lags",
-    Severity.WARNING,
-    "A member applies writes much later than the others. Usually its disk or its network is slow.",
-    "measure the disk of this member: run `sudo backstay doctor --probe` on its host",
-)
-MEMBER_SLOW = declare(
-    "member-slow",
-    Severity.ERROR,
-    "etcd has a leader and a majority, but does not answer a read in time. Usually its disk or its processor is overloaded.",
-    "check the load on this host and on the leader's host; `sudo backstay doctor --probe` measures the disk",
-)
-MEMBER_NOT_STARTED = declare(
-    "member-not-started",
-    Severity.WARNING,
-    "The cluster lists a voting member whose etcd has never started. The member counts for the quorum, so the "
-    "cluster tolerates fewer failures.",
-    "start etcd on the host of this member, without data; a member that was added later needs --initial-cluster-state=existing. "
-    "Or remove the member, if the cluster still has a quorum",
-)
-MEMBERS_MOVED = declare(
-    "members-moved",
-    Severity.ERROR,
-    "etcd waits for the other members at the addresses that are stored in its data, but --initial-cluster names other "
-    "addresses. Either all hosts have got new addresses, or the data is left over from an earlier installation.",
-    "if you need the data, run `backstay recover --hosts LIST`. Without ssh, choose one host that will create a new cluster "
-    "from its data. First run `sudo backstay recover "
-    "--stand-by --for NAME` on every host, including the chosen one; this stops the control planes. NAME is the etcd --name of "
-    "the chosen host. Then follow the printed steps. If the data is left over, give etcd an empty data directory on each host",
-)
-NOT_HEALTHY = declare(
-    "not-healthy",
-    Severity.ERROR,
-    "A cluster is not healthy, although no other check has found a cause on this host.",
-    "examine all hosts of the cluster with the option --hosts of doctor; for a second etcd on this host, use --data-dir",
-)
-HASHES_DIFFER = declare(
-    "hashes-differ",
-    Severity.ERROR,
-    "The members hold different data: at the same revision, their hashes (HashKV) differ.",
-    "do not compact, defragment or restart etcd. With the option --hosts, `backstay recover` shows the data of each member, "
-    "and asks which one is right: that need not be the majority",
-)
-ALARM_CORRUPT = declare(
-    "alarm-corrupt",
-    Severity.ERROR,
-    "etcd refuses writes, because its members hold different data (alarm CORRUPT).",
-    "find the member whose hash differs from the others. On the host of a healthy member, save a snapshot with `sudo backstay "
-    "snapshot save FILE --skip-other-members`. On the host of the differing member, run `sudo backstay recover --join URL` with "
-    "a healthy member's URL. Then run `sudo backstay ctl alarm disarm`",
-)
 
 
 @check("members", "answers, leader and lag of the members")

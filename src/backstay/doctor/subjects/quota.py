@@ -7,11 +7,22 @@ from backstay.doctor.chain import Link
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.repairs.steps import Compact, Defragment, Repair
 from backstay.doctor.rule import Advice, Decision, check, rule
-from backstay.doctor.subjects.quorum import ALARM_CORRUPT
 from backstay.doctor.vitals.history import forecast
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.errors.unknown import Unknown, known
+from backstay.findings.doctor_cluster import ALARM_CORRUPT
+from backstay.findings.doctor_storage import (
+    ALARM_NOSPACE,
+    ALARM_UNKNOWN,
+    COMPACTION_STALLED,
+    FRAGMENTED,
+    KEY_LARGE,
+    QUOTA_EXCEEDED,
+    QUOTA_FORECAST,
+    QUOTA_LARGE,
+    QUOTA_LOW,
+)
 from backstay.formats.schema import AlarmType
 from backstay.store.quota import quota_in
 from backstay.text.values import hex_id, size_text
@@ -25,69 +36,6 @@ STALLED_REVISIONS = 500_000
 FORECAST_DAYS = 14
 FORECAST_MIN_DAYS = 0.5
 CRITICAL_VALUE_BYTES = 1_400_000
-
-QUOTA_EXCEEDED = declare(
-    "quota-exceeded",
-    Severity.ERROR,
-    "The database has reached its quota: etcd refuses new data until somebody frees space and disarms the alarm NOSPACE.",
-    "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm; if the database "
-    "stays large, look for large values with `sudo backstay keys live --sizes`",
-)
-QUOTA_LOW = declare(
-    "quota-low",
-    Severity.WARNING,
-    "The database is close to its quota. When it reaches the quota, etcd refuses new data.",
-    "shrink the database with `sudo backstay defragment --compact`, or raise etcd's --quota-backend-bytes; if the database stays "
-    "large, look for large values with `sudo backstay keys live --sizes`",
-)
-FRAGMENTED = declare(
-    "fragmented",
-    Severity.WARNING,
-    "Much of the database file is empty, and the empty space counts towards the quota too.",
-    "free the empty space with `sudo backstay defragment`, which defragments one member after the other",
-)
-QUOTA_LARGE = declare(
-    "quota-large",
-    Severity.NOTE,
-    "The quota of the database is above 8 GiB, the highest value that etcd's documentation recommends. With a larger "
-    "database, starts and recoveries can take too long.",
-    "set --quota-backend-bytes to 8 GiB or less, or test how long a restart and a recovery take",
-)
-QUOTA_FORECAST = declare(
-    "quota-forecast",
-    Severity.WARNING,
-    "If the database keeps growing at its present rate, it will reach its quota within two weeks. Then etcd refuses new data.",
-    "run `backstay keys BACKUP --sizes` on an old and a new backup to see what grows; then shrink the database with `sudo backstay "
-    "defragment --compact`, or raise etcd's --quota-backend-bytes",
-)
-COMPACTION_STALLED = declare(
-    "compaction-stalled",
-    Severity.WARNING,
-    "Nobody has compacted etcd for a long time, so the database grows with every write. Normally, the API server "
-    "compacts etcd every five minutes. Without Kubernetes, etcd needs --auto-compaction-retention.",
-    "check that an API server runs and reaches this etcd; to compact now, run `sudo backstay defragment --compact`",
-)
-ALARM_NOSPACE = declare(
-    "alarm-nospace",
-    Severity.ERROR,
-    "etcd refuses new data, because its database has reached the quota and the alarm NOSPACE is active. The alarm stays "
-    "active until somebody disarms it, even if there is free space again.",
-    "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm",
-)
-ALARM_UNKNOWN = declare(
-    "alarm-unknown",
-    Severity.WARNING,
-    "etcd has raised an alarm that this release of backstay does not know.",
-    "search the release notes of your etcd release for this alarm",
-)
-KEY_LARGE = declare(
-    "key-large",
-    Severity.WARNING,
-    "A value in etcd is larger than 512 KiB. Such a value slows down the requests that read it, including lists. By default, etcd "
-    "refuses writes of more than 1.5 MiB.",
-    "look at the value with `backstay get BACKUP KEY --show-secrets`; then split the object, or store its "
-    "data outside etcd",
-)
 
 
 @check("quota", "quota, fragmentation and compaction")

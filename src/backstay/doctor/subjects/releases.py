@@ -11,10 +11,24 @@ from backstay.doctor import recovery, service
 from backstay.doctor.chain import Link
 from backstay.doctor.facts import Facts, History
 from backstay.doctor.rule import Advice, check, rule
-from backstay.doctor.subjects.installation import CHECK_NOT_RUN
-from backstay.doctor.subjects.settings import FLAG_UNKNOWN
-from backstay.errors.findings import Finding, FindingKind, Severity, declare
+from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.errors.unknown import Unknown
+from backstay.findings.doctor_cluster import (
+    DATA_NEWER,
+    LEARNERS_KEPT,
+    LOG_TOO_OLD,
+    MEMBERS_KEPT,
+    MINOR_SKIPPED,
+    RELEASE_APART,
+    RELEASE_DEFECT,
+    RELEASE_LOSES_DATA,
+    RELEASE_MIXED,
+    RELEASE_UNSUPPORTED,
+    V2_CONTENT,
+    V2_CONTENT_AHEAD,
+    V2_REQUESTS,
+)
+from backstay.findings.doctor_host import CHECK_NOT_RUN, FLAG_UNKNOWN
 from backstay.text.values import hex_id
 
 Version = tuple[int, int, int]
@@ -22,103 +36,6 @@ Version = tuple[int, int, int]
 OLDEST_SUPPORTED = (3, 5)
 MOST_LEARNERS = 1
 """etcd allows one learner unless --max-learners sets a higher limit."""
-
-RELEASE_LOSES_DATA = declare(
-    "release-loses-data",
-    Severity.WARNING,
-    "This release of etcd has a known defect: without any error message, a member can lose data, or its data can "
-    "differ from that of the other members.",
-    "upgrade to the newest patch release of the same minor version, one member after the other; then run `sudo backstay doctor` "
-    "again, which compares the data of the members",
-)
-RELEASE_DEFECT = declare(
-    "release-defect",
-    Severity.NOTE,
-    "This release of etcd has a known defect that can damage data or prevent an upgrade.",
-    "upgrade to the newest patch release of the same minor version",
-)
-RELEASE_MIXED = declare(
-    "release-mixed",
-    Severity.WARNING,
-    "The members run different releases of etcd.",
-    "upgrade all members to the same release; members with different releases should run together only during an "
-    "upgrade",
-)
-RELEASE_UNSUPPORTED = declare(
-    "release-unsupported",
-    Severity.NOTE,
-    "This version of etcd gets no more fixes, not even for security problems.",
-    "upgrade to a supported version, one minor version at a time",
-)
-RELEASE_APART = declare(
-    "release-apart",
-    Severity.ERROR,
-    "etcd cannot join its cluster, because the other members run a release that does not work with the release on this "
-    "host.",
-    "install the release of etcd that the other members run",
-)
-V2_CONTENT = declare(
-    "v2-content",
-    Severity.ERROR,
-    "etcd 3.6 does not start, because the data still has keys of the old v2 API (`disallowed custom content in v2store`).",
-    "choose one of two ways. (1) Go back to etcd 3.5 with --enable-v2, and delete the v2 keys (etcdctl 3.5 with "
-    "ETCDCTL_API=2). Upgrade again only after each member has logged `saved snapshot`. (2) If the cluster has only one member, "
-    "stay with etcd 3.6, and run `sudo backstay recover --from DIR`. This command removes the "
-    "v2 keys, and keeps all other keys with their current values",
-)
-V2_CONTENT_AHEAD = declare(
-    "v2-content-ahead",
-    Severity.NOTE,
-    "The data still has keys of the old v2 API. The release of etcd that you run now accepts them, but etcd 3.6 refuses to "
-    "start while they exist.",
-    "before the upgrade to etcd 3.6, delete the v2 keys. To do so, run etcd with --enable-v2, and use etcdctl 3.5 with "
-    'ETCDCTL_API=2. Then wait until each member has written its next raft snapshot (its log then says "saved snapshot")',
-)
-V2_REQUESTS = declare(
-    "v2-requests",
-    Severity.ERROR,
-    "etcd 3.6 does not start, because the write-ahead log has requests of the old v2 API (`detected disallowed v2 WAL`). It does "
-    "not matter whether their keys still exist.",
-    "go back to etcd 3.5, without --enable-v2, until every member has written a raft snapshot (its log then says "
-    '"saved snapshot"; a low --snapshot-count brings that about sooner). Then upgrade again',
-)
-DATA_NEWER = declare(
-    "data-newer",
-    Severity.ERROR,
-    "etcd does not start, because its data was written by a newer release of etcd.",
-    "start the newer release again; in a cluster of one member, you can instead convert the data with `sudo backstay recover "
-    "--from DIR`",
-)
-LOG_TOO_OLD = declare(
-    "log-too-old",
-    Severity.ERROR,
-    "etcd 3.7 does not start, because the write-ahead log has entries in the format of etcd 3.5 (`unmarshal should never "
-    "fail`).",
-    "run etcd 3.6 until it logs `saved snapshot`, then start 3.7 again; in a cluster of one member, you can instead convert the "
-    "data with `sudo backstay recover --from DIR`",
-)
-LEARNERS_KEPT = declare(
-    "learners-kept",
-    Severity.ERROR,
-    "etcd 3.6 and 3.7 do not start, because the data still lists several voting members as learners (`too many learner "
-    "members`).",
-    "start every member once with etcd 3.5.24 or a later 3.5 release, which corrects the list; then upgrade again",
-)
-MEMBERS_KEPT = declare(
-    "members-kept",
-    Severity.ERROR,
-    "The database has an outdated list of members, often from a restore with etcdctl 3.4. etcd 3.5 ignores that list, but 3.6 "
-    "uses it: former members return, and the cluster refuses changes of its members.",
-    "before the upgrade, run every member once with etcd 3.5.26 or a later 3.5 release, which corrects the list",
-)
-MINOR_SKIPPED = declare(
-    "minor-skipped",
-    Severity.ERROR,
-    "This upgrade skips a minor version of etcd. etcd supports only upgrades to the next minor version: after a larger "
-    "step, a member may not start, or not work with the others.",
-    "first upgrade all members to the next minor version, and run that version until each member has written a raft "
-    'snapshot (its log then says "saved snapshot")',
-)
 
 
 class Defect(NamedTuple):

@@ -14,10 +14,12 @@ from backstay.doctor.facts import Facts, MissingFile
 from backstay.doctor.repairs.steps import Repair, RestartPod, RestoreFile, Step
 from backstay.doctor.rule import Advice, Decision, Rule, check
 from backstay.doctor.saved_backup import SavedBackup
-from backstay.doctor.subjects import api_server, installation, kubelet, tls
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.doctor.subjects import installation, kubelet, tls
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, fragment, suggest
 from backstay.errors.unknown import Unknown, known
+from backstay.findings.doctor_control_plane import API_SERVER_MANIFEST_MISSING, FILES_MISSING, MANIFEST_MISSING
+from backstay.findings.doctor_host import CERTIFICATE_UNREADABLE, NO_INSTALLATION, NOTHING_STARTS_ETCD
 from backstay.host.bootstrap_guard_manifest import guarded_manifest
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.host.discovery import HostFiles, etcd_flags
@@ -28,15 +30,6 @@ from backstay.recover.host.pki_change import has_other_keys
 from backstay.repository.points.companions import CompanionFile
 from backstay.text.plural import counted, enumerated
 from backstay.verdict.state import FIRST_REVISION
-
-FILES_MISSING = declare(
-    "control-plane-files-missing",
-    Severity.ERROR,
-    "A manifest, certificate or private key that the control plane needs is missing from this host, but an earlier backup "
-    "contained it.",
-    "run `sudo backstay doctor`, which names the backup and prints the command that restores the files. If you removed a file "
-    "on purpose, add its path to `given_up` in backstay.toml",
-)
 
 _MOST_NAMED = 4
 _IDENTITY = Command(" --identity operator.key")
@@ -208,8 +201,8 @@ def _rule_for(cause: str) -> Rule:
         summary=_summary,
         when=lambda facts: _cause(facts) == cause,
         explains=(
-            *(installation.NOTHING_STARTS_ETCD, installation.NO_INSTALLATION),
-            *(kubelet.MANIFEST_MISSING, api_server.MANIFEST_MISSING, tls.CERTIFICATE_UNREADABLE),
+            *(NOTHING_STARTS_ETCD, NO_INSTALLATION),
+            *(MANIFEST_MISSING, API_SERVER_MANIFEST_MISSING, CERTIFICATE_UNREADABLE),
         ),
     )
 

@@ -14,58 +14,20 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.settings import Draft, in_unit
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Decision, check, rule
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import READ_ONLY, suggest
+from backstay.findings.doctor_host import (
+    DISCOVERY_FAILED,
+    FLAG_INVALID,
+    FLAG_SET_TWICE,
+    FLAG_UNKNOWN,
+    FORCE_NEW_CLUSTER,
+    OWN_NAME_MISSING,
+    SETTINGS_UNREADABLE,
+)
 from backstay.host.discovery import InstallationKind, etcd_flags
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL
 from backstay.server.settings.flag_types import variable_of
-
-FLAG_UNKNOWN = declare(
-    "flag-unknown",
-    Severity.ERROR,
-    "etcd exits at once, because it is started with a flag that this release does not have.",
-    "in etcd's manifest or unit, delete the flag or use its new name; or start a release that has the flag",
-)
-FLAG_INVALID = declare(
-    "flag-invalid",
-    Severity.ERROR,
-    "etcd exits at once, because one of its settings has a wrong value or contradicts another setting.",
-    "correct the value in the manifest, unit or settings file, then start etcd",
-)
-FLAG_SET_TWICE = declare(
-    "flag-set-twice",
-    Severity.ERROR,
-    "etcd exits at once, because a setting is given twice: as a flag and as an ETCD_ variable.",
-    "delete either the flag or the variable, then start etcd",
-)
-SETTINGS_UNREADABLE = declare(
-    "settings-unreadable",
-    Severity.ERROR,
-    "etcd exits at once, because its settings file (--config-file) is not valid YAML.",
-    "correct the error in the settings file, then start etcd",
-)
-OWN_NAME_MISSING = declare(
-    "own-name-missing",
-    Severity.ERROR,
-    "etcd has no data yet and cannot start, because --initial-cluster does not list this member with its name and "
-    "peer address.",
-    "add NAME=URL to --initial-cluster, with the values of --name and --initial-advertise-peer-urls; if etcd already has "
-    "data in another directory, correct --data-dir instead",
-)
-DISCOVERY_FAILED = declare(
-    "discovery-failed",
-    Severity.ERROR,
-    "etcd has no data and cannot start, because it gets no list of members from the discovery service or from DNS.",
-    "list the members in --initial-cluster instead; or create a new discovery token, because a token works for only one "
-    "cluster; or correct the SRV records in DNS",
-)
-FORCE_NEW_CLUSTER = declare(
-    "force-new-cluster",
-    Severity.WARNING,
-    "etcd is started with --force-new-cluster: each start removes all other members from the cluster, and loses the "
-    "writes that only those members have.",
-    "delete --force-new-cluster from the manifest, unit or settings file before etcd starts again",
-)
 
 _KINDS = {
     Fault.UNREADABLE: SETTINGS_UNREADABLE,

@@ -10,60 +10,23 @@ from backstay.doctor import recovery, service
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.rule import Advice, Decision, Rule, check
-from backstay.doctor.subjects import quorum
 from backstay.doctor.vitals.ailments import Ailment, Cause, find_ailments
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.member import Vitals
 from backstay.doctor.vitals.symptoms import Sign
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, advice, on_host, suggest
+from backstay.findings.doctor_cluster import MEMBER_LAGS, MEMBER_SLOW
+from backstay.findings.doctor_storage import (
+    ETCD_CRASHES,
+    ETCD_UNSTABLE,
+    HEAVY_REQUESTS,
+    PROCESS_STARVED,
+    RECENT_STALL,
+    SLOW_DISK,
+    SLOW_NETWORK,
+)
 from backstay.https.loopback import is_loopback
-
-ETCD_CRASHES = declare(
-    "etcd-crashes",
-    Severity.WARNING,
-    "etcd serves now, but crashes again and again.",
-    "if it lacks memory, raise its limit, or stop other programs; after a panic, upgrade to the newest patch release; "
-    "otherwise find out what kills it",
-)
-PROCESS_STARVED = declare(
-    "process-starved",
-    Severity.WARNING,
-    "The process of a member is paused again and again, or gets too little processor time.",
-    "look for busy programs, swapping and a CPU limit on its host; on a virtual machine, also for snapshots and busy neighbours",
-)
-SLOW_DISK = declare(
-    "slow-disk",
-    Severity.WARNING,
-    "The disk of a member is too slow for etcd, which causes slow answers and elections.",
-    "move other programs' files off this disk, or give etcd a faster one; `sudo dmesg` shows whether it is failing",
-)
-HEAVY_REQUESTS = declare(
-    "heavy-requests",
-    Severity.WARNING,
-    "Large requests keep a member busy, so that other requests wait.",
-    "find the client that sends them (under Kubernetes, in the API server's audit log); let it ask less often, read in pages, "
-    "or watch",
-)
-SLOW_NETWORK = declare(
-    "slow-network",
-    Severity.WARNING,
-    "The network between one member and the others is slow.",
-    "look for a full or lossy link to its host; if it is far away on purpose, set --heartbeat-interval to the round trip, and "
-    "--election-timeout to ten times that, on all members",
-)
-ETCD_UNSTABLE = declare(
-    "etcd-unstable",
-    Severity.WARNING,
-    "etcd serves, but is slow, unstable or near a limit, and doctor does not know why.",
-    "begin with the facts that doctor marks with !",
-)
-RECENT_STALL = declare(
-    "recent-stall",
-    Severity.NOTE,
-    "etcd has stalled, crashed or changed its leader a short while ago.",
-    "nothing to do, unless it happens again",
-)
 
 KINDS = {
     Cause.CRASHES: ETCD_CRASHES,
@@ -151,7 +114,7 @@ def _rule_for(cause: Cause) -> Rule:
         advise,
         role=Role.DELAY,
         summary=lambda facts: summary_of(ailment(facts)),
-        explains=(quorum.MEMBER_SLOW, quorum.MEMBER_LAGS),
+        explains=(MEMBER_SLOW, MEMBER_LAGS),
     )
 
 

@@ -13,11 +13,27 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.certificates import sign_again, sign_authority_again
 from backstay.doctor.repairs.steps import RenewKubeletCertificate, Repair, RestartPod, Step
 from backstay.doctor.rule import Advice, Decision, check, manual, rule
-from backstay.doctor.subjects.api_server import API_SERVER_NOT_READY
-from backstay.doctor.subjects.installation import CHECK_NOT_RUN
 from backstay.errors import EndpointTls
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import READ_ONLY, ROUTINE, advice, fragment, options, suggest
+from backstay.findings.doctor_control_plane import API_SERVER_NOT_READY
+from backstay.findings.doctor_host import (
+    AUTHORITY_NOT_LOADED,
+    CERTIFICATE_EXPIRED,
+    CERTIFICATE_EXPIRES_NOW,
+    CERTIFICATE_EXPIRES_SOON,
+    CERTIFICATE_ISSUER,
+    CERTIFICATE_KEY,
+    CERTIFICATE_NAMES,
+    CERTIFICATE_NOT_LOADED,
+    CERTIFICATE_NOT_YET_VALID,
+    CERTIFICATE_REFUSED,
+    CERTIFICATE_UNREADABLE,
+    CERTIFICATE_USAGE,
+    CHECK_NOT_RUN,
+    CLOCK_UNSYNCHRONIZED,
+    PEER_CERTIFICATE_WRONG,
+)
 from backstay.host.control_plane import ETCD
 from backstay.host.discovery import HostFiles, InstallationKind
 from backstay.host.discovery.urls import ADVERTISED, host_of, urls_of
@@ -29,105 +45,6 @@ from backstay.text.plural import counted
 URGENT = timedelta(days=7)
 SOON = timedelta(days=30)
 
-CERTIFICATE_EXPIRED = declare(
-    "certificate-expired",
-    Severity.ERROR,
-    "A certificate has expired, so TLS connections that use it fail.",
-    "make sure that the clock of this host is right. Then renew the certificate, and restart etcd and the rest of the control "
-    "plane. With kubeadm, `sudo kubeadm certs renew all` renews the certificates. With k3s and RKE2, a restart renews them. "
-    "Neither method renews the certificate of a CA",
-)
-CERTIFICATE_NOT_YET_VALID = declare(
-    "certificate-not-yet-valid",
-    Severity.ERROR,
-    "TLS connections fail, because a certificate is not valid yet. Usually the clock of this host is behind.",
-    "compare the output of `date -u` with another clock, and correct the clock of this host; only if the clock is right, "
-    "create the certificate again",
-)
-CERTIFICATE_EXPIRES_NOW = declare(
-    "certificate-expires-now",
-    Severity.ERROR,
-    "A certificate expires within seven days. After that, TLS connections that use it fail.",
-    "renew the certificate today, and restart etcd and the rest of the control plane. With kubeadm, `sudo kubeadm certs renew "
-    "all` renews the certificates. With k3s and RKE2, a restart renews them. Neither method renews the certificate of a CA",
-)
-CERTIFICATE_EXPIRES_SOON = declare(
-    "certificate-expires-soon",
-    Severity.WARNING,
-    "A certificate expires within thirty days. After that, TLS connections that use it fail.",
-    "renew the certificate in time, and restart etcd and the rest of the control plane. With kubeadm, `sudo kubeadm certs renew "
-    "all` renews the certificates. With k3s and RKE2, a restart renews them. Neither method renews the certificate of a CA",
-)
-CERTIFICATE_NAMES = declare(
-    "certificate-names",
-    Severity.ERROR,
-    "A client or another member refuses a certificate, because the certificate does not contain the name or IP address of its "
-    "host.",
-    "create a new certificate that also contains the missing names and addresses",
-)
-CERTIFICATE_ISSUER = declare(
-    "certificate-issuer",
-    Severity.ERROR,
-    "TLS connections fail, because a certificate was not signed by the CA that the other side trusts.",
-    "sign a new certificate with the CA that the other side trusts, or make the other side trust the CA that signed this "
-    "certificate. A common cause is a mix of files from before and after a reinstallation",
-)
-CERTIFICATE_KEY = declare(
-    "certificate-key",
-    Severity.ERROR,
-    "A private key does not belong to its certificate, so etcd or the API server cannot use the two files.",
-    "put back the private key that was created with this certificate, or create both files again. A common cause is a mix of "
-    "files from before and after a reinstallation",
-)
-CERTIFICATE_UNREADABLE = declare(
-    "certificate-unreadable",
-    Severity.ERROR,
-    "etcd or the API server cannot start, because a certificate or a private key in its settings is missing or not valid.",
-    "put the file back. If it is lost, kubeadm can create it again: move the certificate and its key away, then run `sudo "
-    "kubeadm init phase certs all --config FILE`, where FILE is the cluster's kubeadm configuration. This needs the CA's "
-    "private key. Never move the files of a CA away",
-)
-CERTIFICATE_USAGE = declare(
-    "certificate-usage",
-    Severity.ERROR,
-    "The members of etcd refuse each other (`certificate specifies an incompatible key usage`). Each member is both a server and "
-    "a client of the others, but this peer certificate is valid only for a server.",
-    "create the peer certificate again, with both extended key usages: serverAuth and clientAuth",
-)
-CERTIFICATE_REFUSED = declare(
-    "certificate-refused",
-    Severity.ERROR,
-    "Another member refuses the peer certificate of this member (`remote error: tls: bad certificate`). Only the log of the "
-    "other member has the reason.",
-    "run `sudo backstay doctor` on the host of the other member, or read the log of its etcd",
-)
-PEER_CERTIFICATE_WRONG = declare(
-    "peer-certificate-wrong",
-    Severity.ERROR,
-    "This host cannot connect to another member, because of a certificate on that member's host. The certificates on this host "
-    "are valid.",
-    "run `sudo backstay doctor` on the host of the other member",
-)
-CERTIFICATE_NOT_LOADED = declare(
-    "certificate-not-loaded",
-    Severity.WARNING,
-    "The certificates were renewed, but pods of the control plane still run with the old ones. These pods can fail when the old "
-    "certificates expire.",
-    "restart the static pods, as `sudo backstay doctor --fix` does; a restart of the kubelet does not restart them",
-)
-AUTHORITY_NOT_LOADED = declare(
-    "authority-not-loaded",
-    Severity.ERROR,
-    "etcd refuses certificates of its new CA, because it reads the CA only when it starts.",
-    "restart etcd on each host, and then its clients, such as the API server",
-)
-CLOCK_UNSYNCHRONIZED = declare(
-    "clock-unsynchronized",
-    Severity.WARNING,
-    "No program synchronizes the clock of this host. If the clock is wrong, valid certificates can be refused as expired or "
-    "not yet valid.",
-    "install and start chrony or systemd-timesyncd; if `date -u` shows the right time, this can wait until after a recovery",
-)
 
 _EXPIRING = (CERTIFICATE_EXPIRES_NOW.code, CERTIFICATE_EXPIRES_SOON.code)
 _SOME_HOST = "another member"

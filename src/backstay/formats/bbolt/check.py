@@ -13,8 +13,7 @@ from typing import NamedTuple
 
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, FindingKind, Severity
-from backstay.formats.bbolt import layout
-from backstay.formats.bbolt.findings import (
+from backstay.findings.etcd_files import (
     BUCKET_DAMAGED,
     FILE_TRUNCATED,
     FREELIST_DAMAGED,
@@ -28,6 +27,7 @@ from backstay.formats.bbolt.findings import (
     PAGE_UNPACKED,
     SINGLE_CHILD,
 )
+from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.pages import Elements, Leaf, Page, decode_branch, decode_inline_page, load_packed_leaf
 from backstay.formats.bbolt.quick_check import keys_in_order, keys_rise, load_single
 from backstay.formats.bbolt.reader import MAX_DEPTH, Database

@@ -21,8 +21,19 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import NamedTuple, NoReturn
 
-from backstay.errors import FormatError, findings
-from backstay.errors.findings import Finding, FindingKind, Severity
+from backstay.errors import FormatError
+from backstay.errors.findings import Finding, FindingKind
+from backstay.findings.etcd_files import (
+    LOG_DAMAGED,
+    LOG_ENDS_EARLY,
+    LOG_GAP,
+    LOG_METADATA_MISMATCH,
+    LOG_METADATA_MISSING,
+    LOG_SEGMENT_MISSING,
+    LOG_SEGMENT_NAME,
+    LOG_STATE_MISSING,
+    LOG_TORN_TAIL,
+)
 from backstay.formats import raft
 from backstay.formats.bbolt.layout import Buffer
 from backstay.formats.crc32c import extend
@@ -331,78 +342,3 @@ def _owner(metadata: Metadata | None) -> str:
 
 
 # --- findings ---
-
-
-_RESTORE_SNAPSHOT = (
-    "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
-    "one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay snapshot verify BACKUP` shows "
-    "whether a snapshot is damaged"
-)
-
-LOG_TORN_TAIL = findings.declare(
-    "log-torn-tail",
-    Severity.WARNING,
-    "The last record of the write-ahead log is incomplete, usually because the machine or etcd stopped while writing it. etcd "
-    "removes the record at its next start. If other members have committed this write, etcd gets it from them again.",
-    "nothing to do; but if the file was copied or changed by hand, use another copy",
-)
-LOG_DAMAGED = findings.declare(
-    "log-damaged",
-    Severity.ERROR,
-    "A record of the write-ahead log is damaged, so etcd refuses to start. A crash does not usually cause such damage. The "
-    "entries before this record are intact.",
-    _RESTORE_SNAPSHOT,
-)
-LOG_GAP = findings.declare(
-    "log-gap",
-    Severity.ERROR,
-    "Entries are missing in the middle of the write-ahead log; etcd refuses to start.",
-    _RESTORE_SNAPSHOT,
-)
-LOG_ENDS_EARLY = findings.declare(
-    "log-ends-early",
-    Severity.ERROR,
-    "The write-ahead log has lost its last entries, which the cluster had already committed. If etcd starts on this directory, it "
-    "panics, never becomes ready, or accepts writes and loses them.",
-    "do not start etcd on this directory. There are three cases. (1) If most members still work, run `sudo backstay recover "
-    "--join URL` with the client URL of one of them. (2) If a cluster of several members has lost its majority for good, create "
-    "a new cluster from the best remaining data. `backstay recover --help` has an example with three hosts. (3) If the cluster "
-    "has only this member, build a new data directory NEW from the database in the broken directory: `sudo backstay "
-    "snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`. Add this member's --name, --initial-cluster and "
-    "--initial-advertise-peer-urls, and then start etcd on NEW",
-)
-LOG_METADATA_MISMATCH = findings.declare(
-    "log-metadata-mismatch",
-    Severity.ERROR,
-    "The files of the write-ahead log (.wal) belong to different members or clusters: files of two data directories were mixed.",
-    "move each .wal file back to the data directory that it came from",
-)
-LOG_METADATA_MISSING = findings.declare(
-    "log-metadata-missing",
-    Severity.ERROR,
-    "The write-ahead log does not contain the ids of its member and cluster, which etcd needs.",
-    _RESTORE_SNAPSHOT,
-)
-LOG_STATE_MISSING = findings.declare(
-    "log-state-missing",
-    Severity.WARNING,
-    "The write-ahead log does not record which of its entries were committed (raft's hard state). No entry is missing, but etcd "
-    "up to 3.6 never becomes ready on such a log.",
-    "if most other members work, let this one join them again with `sudo backstay recover --join URL`. Otherwise create a new "
-    "cluster of one member from this directory: `sudo backstay snapshot restore DIR --data-dir NEW`. If the old cluster had "
-    "several members, add --adopt-log to keep the newest writes, which may never have been committed",
-)
-LOG_SEGMENT_MISSING = findings.declare(
-    "log-segment-missing",
-    Severity.ERROR,
-    "A file of the write-ahead log (.wal) is missing; etcd refuses to start.",
-    "put the missing file back. If the file is lost and most members still work, run `sudo backstay recover --join URL` with the "
-    "client URL of one of them. Otherwise restore the newest snapshot that passes `backstay snapshot verify BACKUP`",
-)
-LOG_SEGMENT_NAME = findings.declare(
-    "log-segment-name",
-    Severity.WARNING,
-    "The name of a .wal file is not one that etcd uses; etcd and backstay ignore the file. In a data "
-    "directory, backstay reports it as `directory-unknown-name`.",
-    "give the file its original name, or move it out of the directory",
-)

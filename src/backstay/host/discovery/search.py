@@ -9,7 +9,8 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.doctor_host import INSTALLATION_UNREADABLE
 from backstay.host.discovery import (
     credentials,
     docker,
@@ -34,14 +35,6 @@ from backstay.host.discovery.installation import (
     StaticPod,
 )
 from backstay.host.discovery.manual_start import FilesOfManualHost
-
-INSTALLATION_UNREADABLE = declare(
-    "installation-unreadable",
-    Severity.WARNING,
-    "A configuration file of an etcd on this host cannot be read, or has a mistake.",
-    "correct the file; if only root may read it, run the command with sudo. To connect without this file, specify etcd's "
-    "address and the certificates with --endpoints, --cacert, --cert and --key",
-)
 
 ETCD_MANIFESTS = ("etcd.yaml", "etcd.yml", "etcd.json", "etcd.manifest", "etcd-pod.yaml")
 """Usual names of etcd's manifest, kubeadm's first, OpenShift's last. If such a file cannot be understood, that is a finding."""

@@ -7,17 +7,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.agent.alert_references import (
-    ALERT_UNRESOLVED,
-    Unresolved,
-    is_secret,
-    read_reference,
-    resolve_receivers,
-)
+from backstay.backups.agent.alert_references import Unresolved, is_secret, read_reference, resolve_receivers
 from backstay.config.parser import read
 from backstay.config.template import with_receivers
 from backstay.durable import LocalDisk, rewrite
 from backstay.errors.suggest import advice
+from backstay.findings.backups import ALERT_UNRESOLVED
 from backstay.resolve.change_lock import locked_directory
 from backstay.resolve.secret_directory import save_secret, secret_directory
 from backstay.telemetry import Reporter

@@ -12,13 +12,13 @@ from backstay.backups.agent.key_custody import KeyCustody
 from backstay.backups.create import init
 from backstay.backups.create.init import OPERATOR_LABEL, Founded, InitOptions, new_recipient
 from backstay.backups.create.kit_text import kit_text
-from backstay.blobs.capability_probe import STORE_KEEPS_OBJECTS
 from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.crypto.key_slots import AgeIdentity, identity_of
 from backstay.crypto.recovery_kit import new_kit
 from backstay.durable import LocalDisk, write_durable
 from backstay.durable.mounts import require_mounted
 from backstay.errors.findings import Severity
+from backstay.findings.repositories import STORE_KEEPS_OBJECTS
 from backstay.repository.repository import open_repository
 from backstay.resolve.repositories import Access, full_location, opened_destination, opened_store, state_of
 from backstay.runtime import file_status

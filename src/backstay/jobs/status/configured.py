@@ -24,13 +24,11 @@ from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.status import ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
-from backstay.backups.agent.status_findings import RUN_KILLED
 from backstay.backups.agent.troubles import host_problems
 from backstay.backups.agent.undelivered_alerts import read_undelivered
 from backstay.backups.archive import status_files
 from backstay.backups.archive.status_files import present_problems
 from backstay.backups.assessment.checks import changed_keys, lacking_files
-from backstay.backups.assessment.findings import KEYS_CHANGED
 from backstay.backups.assessment.last_report import read_reports
 from backstay.backups.companions.paths import ENCRYPTION
 from backstay.config.model import Cluster
@@ -39,12 +37,14 @@ from backstay.config.parser import load
 from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
 from backstay.errors.known_values import current_shell, typed_in, with_known_values
+from backstay.findings.backup_contents import KEYS_CHANGED
+from backstay.findings.backups import RUN_KILLED, TIMER_REMOVED
 from backstay.jobs.backup.deletions import deletion_summary
 from backstay.jobs.backup.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.jobs.status.keys_on_host import keys_on_host
 from backstay.jobs.status.rebuilt_host import unstarted_backups
 from backstay.jobs.status.saved_pki import lockout_findings
-from backstay.jobs.status.timer import TIMER_REMOVED, has_timer, timer_note
+from backstay.jobs.status.timer import has_timer, timer_note
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.saved_states import naming_last_states

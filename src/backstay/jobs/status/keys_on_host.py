@@ -6,13 +6,14 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay.backups.agent.destination import CopyState
-from backstay.backups.agent.key_custody import ACKNOWLEDGE, KEYS_ON_HOST, KeyCustody, KeyFile, review
+from backstay.backups.agent.key_custody import KeyCustody, KeyFile, review
 from backstay.backups.deploy.installed_options import installed_options
 from backstay.backups.deploy.systemd_install import UNITS
 from backstay.config.model import Cluster
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
+from backstay.findings.backups import ACKNOWLEDGE, KEYS_ON_HOST
 from backstay.resolve.kits import KIT_FILE, NEW_KEYS, OPERATOR_FILE, kit_files_in
 from backstay.resolve.repositories import Access
 from backstay.resolve.secret_directory import secret_directories

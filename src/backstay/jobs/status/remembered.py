@@ -6,9 +6,9 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.status import ClusterStatus, judge
-from backstay.backups.agent.status_findings import COPY_UNREACHABLE
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
+from backstay.findings.backups import COPY_UNREACHABLE
 from backstay.history.last_backups import LastBackup
 from backstay.host import Host
 from backstay.host.silent_mounts import is_below

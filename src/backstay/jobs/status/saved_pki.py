@@ -11,7 +11,7 @@ from backstay.durable import LocalDisk
 from backstay.durable.state_directory import CLUSTER_JOURNALS, RECOVERY_JOURNALS
 from backstay.errors.findings import Finding, Severity
 from backstay.resolve.repositories import Access
-lazy from backstay.doctor.subjects.installation import PKI_NOT_RESTORED
+lazy from backstay.findings.doctor_host import PKI_NOT_RESTORED
 lazy from backstay.host import LocalHost
 lazy from backstay.recover.host.saved_pki import awaited_pki
 

@@ -10,24 +10,12 @@ from backstay.backups.deploy.deployment import deployment_name
 from backstay.backups.deploy.systemd_install import UNITS
 from backstay.config.model import Cluster
 from backstay.durable.state_directory import StateDirectory
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, advice, suggest
+from backstay.findings.backups import TIMER_REMOVED, TIMER_SLOW
 from backstay.resolve.repositories import Access
 lazy from backstay.jobs.deploy.deployments import deployment_from
 
-TIMER_REMOVED = declare(
-    "timer-removed",
-    Severity.NOTE,
-    "The timer of this host was removed. Unless something else starts the runs, no further backup is made.",
-    "to make backups again, run `sudo backstay deploy systemd --start`",
-)
-TIMER_SLOW = declare(
-    "timer-slow",
-    Severity.NOTE,
-    "The timer of this host was written by an earlier release, or for other settings, and starts the runs too rarely. "
-    "Backups may be late, and etcd may forget a deleted namespace before a run saves it.",
-    "run `sudo backstay deploy systemd --start`",
-)
 _PERIOD = re.compile(r"^OnCalendar=(?:\*-\*-\* \*:(?:0/(\d+)|\*):00(?: UTC)?|(hourly))$", re.MULTILINE)
 
 

@@ -7,7 +7,8 @@ has the versions of each release.
 
 from collections.abc import Iterator
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.kubernetes import DEFINITION, NOT_SERVED, STORED_VERSIONS, VERSION_UNREADABLE
 from backstay.kube.audit.encryption import rewrite_command
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.release import Release
@@ -15,37 +16,6 @@ from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.schema.versions import is_readable, is_served
 from backstay.kube.values import Encoding, JsonObject, KubernetesObject
-
-UNREADABLE = declare(
-    "kube-version-unreadable",
-    Severity.ERROR,
-    "The Kubernetes release in --target-version cannot read objects that are stored in this API version: on that release, "
-    "`kubectl get` can fail for the whole resource type.",
-    "before the upgrade, write the objects again, so that the API server stores them in a newer version",
-)
-NOT_SERVED = declare(
-    "kube-version-not-served",
-    Severity.WARNING,
-    "The Kubernetes release in --target-version no longer serves this API version, so manifests and clients that use this "
-    "version fail.",
-    "update the clients that use the old version, and write the objects again before the upgrade, so that they are stored in a "
-    "newer version of their kind",
-)
-DEFINITION = declare(
-    "kube-definition-versions",
-    Severity.ERROR,
-    "Custom objects are stored in a version that their CustomResourceDefinition does not have: they cannot be read.",
-    "add the old version to the definition again; write the objects again, so that they are stored in the current version; "
-    "then remove the old version",
-)
-STORED_VERSIONS = declare(
-    "kube-stored-versions",
-    Severity.WARNING,
-    "A CustomResourceDefinition still lists older storage versions in its status, so you cannot remove these versions from its "
-    "spec yet.",
-    "write the objects again, so that they are stored in the current version; then remove the older versions from "
-    "status.storedVersions",
-)
 
 _STORED_AS_BEFORE = frozenset({"customresourcedefinitions"})
 """Every release stores CustomResourceDefinitions as v1beta1, and can read them."""
@@ -83,7 +53,7 @@ class Versions:
 
     def findings(self) -> Iterator[Finding]:
         for findings, kind, what in (
-            (self._unreadable, UNREADABLE, "not readable by Kubernetes"),
+            (self._unreadable, VERSION_UNREADABLE, "not readable by Kubernetes"),
             (self._unserved, NOT_SERVED, "not served by Kubernetes"),
         ):
             for subject, tally in findings.by_subject.items():

@@ -8,44 +8,11 @@ from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.kubernetes import ENDING, NO_DEFINITION, NO_NAMESPACE, NO_VOLUME, ORPHAN
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import KubernetesObject
-
-ORPHAN = declare(
-    "kube-orphan",
-    Severity.WARNING,
-    "The ownerReferences of these objects list an owner that does not exist. The garbage collector normally deletes such an "
-    "object, unless it has another owner.",
-    "to keep an object, remove the missing owner from its ownerReferences",
-)
-NO_NAMESPACE = declare(
-    "kube-no-namespace",
-    Severity.WARNING,
-    "Objects are in a namespace that does not exist, so they are easy to overlook.",
-    "create the namespace again. To get rid of the objects, delete the namespace afterwards, which deletes them too",
-)
-NO_DEFINITION = declare(
-    "kube-no-definition",
-    Severity.WARNING,
-    "Custom objects have no CustomResourceDefinition: no API serves them, and Kubernetes does not delete them from etcd.",
-    "apply the CustomResourceDefinition again to get the objects back, or delete their keys in etcd",
-)
-NO_VOLUME = declare(
-    "kube-no-volume",
-    Severity.WARNING,
-    "A PersistentVolumeClaim refers to a volume that is missing, or that is not in the phase Bound. Or a PersistentVolume refers "
-    "to a claim that does not exist.",
-    "find the data in your storage before you delete anything; a volume with the reclaim policy Retain can be bound again",
-)
-ENDING = declare(
-    "kube-deletion-hangs",
-    Severity.NOTE,
-    "Objects were deleted long ago but still exist. Usually a finalizer has not been removed.",
-    "if an object has a finalizer, find the controller that owns the finalizer; remove the finalizer only if that controller is "
-    "gone for good. For a pod, also check that its node is running",
-)
 
 _PATIENCE = timedelta(hours=1)
 _UID_BYTES = 16

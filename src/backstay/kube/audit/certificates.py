@@ -8,22 +8,10 @@ from datetime import datetime, timedelta
 
 lazy from cryptography import x509
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.kubernetes import EXPIRED, EXPIRES
 from backstay.kube.redaction import is_secret
 from backstay.kube.values import KubernetesObject
-
-EXPIRED = declare(
-    "kube-certificate-expired",
-    Severity.WARNING,
-    "A certificate in a Secret has expired: clients and servers reject it.",
-    "issue a new certificate. If cert-manager manages the certificate, delete the Secret: cert-manager then issues a new one",
-)
-EXPIRES = declare(
-    "kube-certificate-expires",
-    Severity.NOTE,
-    "A certificate in a Secret expires within a month.",
-    "issue a new certificate before this one expires",
-)
 
 SOON = timedelta(days=30)
 _PEM = re.compile(rb"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]{1,65536}-----END CERTIFICATE-----")

@@ -11,64 +11,24 @@ even more plain text, which this audit does not read.
 import re
 from collections.abc import Iterator
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import ROUTINE, advice, options, suggest
+from backstay.findings.kubernetes import (
+    ENABLE_ENCRYPTION,
+    IDENTITY_FIRST,
+    NOT_REWRITTEN,
+    PLAIN,
+    PLAIN_PAST,
+    SENSITIVE,
+    STALE,
+    UNREADABLE,
+)
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.encryption import Decryption
 from backstay.kube.encryption.readability import Outcome, check_value
 from backstay.kube.envelope import ENCRYPTED_MAGIC
 from backstay.kube.resources import SPECIAL
 from backstay.kube.values import Identity, KubernetesObject
-
-_ENCRYPT = (
-    "encrypt at rest: `backstay kube audit SOURCE{} --remedy encryption.yaml` writes an EncryptionConfiguration and "
-    "prints the steps to use it"
-)
-PLAIN = declare(
-    "kube-secret-plain",
-    Severity.ERROR,
-    "Secrets are stored in plain text: anyone who can read etcd's files or an unencrypted backup can read these Secrets.",
-    _ENCRYPT.format(""),
-)
-NOT_REWRITTEN = declare(
-    "kube-not-encrypted",
-    Severity.ERROR,
-    "The EncryptionConfiguration encrypts this resource, but objects that were written earlier are still in plain text.",
-    "write the objects again, so that the API server encrypts them: kubectl get RESOURCE -A -o json | kubectl replace -f -",
-)
-PLAIN_PAST = declare(
-    "kube-plain-past",
-    Severity.WARNING,
-    "etcd's files still contain unencrypted values, from older revisions or from deleted objects.",
-    "compact the history of etcd, defragment every member, and delete older backups. Plain values can stay in etcd's "
-    "write-ahead log until etcd deletes its old log files",
-)
-STALE = declare(
-    "kube-stale-key",
-    Severity.WARNING,
-    "Objects are still encrypted with an older key or provider, not with the first one in the EncryptionConfiguration.",
-    "before you remove the old key from the configuration, write the objects again: kubectl get RESOURCE -A -o json | "
-    "kubectl replace -f -",
-)
-UNREADABLE = declare(
-    "kube-unreadable",
-    Severity.ERROR,
-    "No key in the EncryptionConfiguration decrypts these objects: the API server cannot list the resource while they exist.",
-    "add the old key to the EncryptionConfiguration again, after the current key",
-)
-IDENTITY_FIRST = declare(
-    "kube-identity-first",
-    Severity.ERROR,
-    "In the EncryptionConfiguration, the first provider for a resource is `identity`, which does not encrypt. So new objects of "
-    "that resource are stored in plain text.",
-    "move an encrypting provider, such as `secretbox`, to the top of the list, and `identity` to the end",
-)
-SENSITIVE = declare(
-    "kube-sensitive-plain",
-    Severity.WARNING,
-    "Objects other than Secrets hold private keys or access tokens in plain text.",
-    "move the keys and tokens into Secrets, or add the resource to the EncryptionConfiguration",
-)
 
 _SECRETS = "secrets"
 _SENSITIVE = re.compile(
@@ -133,7 +93,7 @@ class EncryptionAudit:
     def findings(self) -> Iterator[Finding]:
         for resource, tally in self._plain.by_subject.items():
             needs_keys = self._encrypted and self._decryption is None
-            remedy = advice(_ENCRYPT, options("--encryption-config", ["PRESENT.yaml"] if needs_keys else []))
+            remedy = advice(ENABLE_ENCRYPTION, options("--encryption-config", ["PRESENT.yaml"] if needs_keys else []))
             yield PLAIN.at(resource, f"{tally.count} of {self._totals[resource]} in plain text: {tally}", remedy=remedy)
         for resource, tally in self._unwritten.by_subject.items():
             yield NOT_REWRITTEN.at(

@@ -3,41 +3,13 @@
 import re
 from collections.abc import Iterator
 
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.kubernetes import BOOTSTRAP, DAMAGED, OTHER_NAME, OUTSIDE
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.keys import COMPACTION_KEY
 from backstay.kube.resources import SPECIAL
 from backstay.kube.safe_access import text
 from backstay.kube.values import KubernetesObject
-
-OUTSIDE = declare(
-    "kube-outside-prefix",
-    Severity.NOTE,
-    "Some keys are outside the API server's prefix: another program or another cluster probably uses this etcd too. A restore of "
-    "etcd also restores these keys.",
-    "if the keys belong to another API server, specify its prefix with --prefix",
-)
-BOOTSTRAP = declare(
-    "kube-bootstrap-data",
-    Severity.WARNING,
-    "k3s and RKE2 store the cluster's certificate authorities and their keys in etcd, protected only by the server token: "
-    "anyone with that token and an unencrypted backup controls the cluster.",
-    "encrypt the backups; do not keep an unencrypted copy of the server token beside them",
-)
-OTHER_NAME = declare(
-    "kube-other-name",
-    Severity.ERROR,
-    "An object's name differs from the name in its etcd key: somebody may have copied the value from another key, or forged "
-    "it. Encryption at rest with aescbc or secretbox does not prevent such copies.",
-    "compare the object with an older backup, and restore the right object from that backup",
-)
-DAMAGED = declare(
-    "kube-undecodable",
-    Severity.ERROR,
-    "Some stored objects cannot be decoded. One damaged Pod, for example, makes `kubectl get pods` fail in the namespace of "
-    "that Pod. `kubectl get pods --all-namespaces` then fails too.",
-    "delete the key of the damaged object in etcd, then restore the object with `backstay kube restore BACKUP TYPE/NAME`",
-)
 
 _BOOTSTRAP = re.compile(rb"/bootstrap/[0-9a-f]{12}\Z")
 _KNOWN = re.compile(rb"(?:k3s|rke2)/|/bootstrap/")

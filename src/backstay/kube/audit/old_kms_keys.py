@@ -7,18 +7,12 @@ key. Every other key must stay in the service until the objects that are encrypt
 from collections.abc import Iterator
 
 from backstay.errors import FormatError
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
+from backstay.findings.kubernetes import OLD_KEY
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.encryption import label_of
 from backstay.kube.encryption.kms import read_encrypted_object
 from backstay.kube.values import Identity
-
-OLD_KEY = declare(
-    "kube-old-kms-key",
-    Severity.WARNING,
-    "Objects are still encrypted with an older key of the key-management service (KMS).",
-    "before you destroy the old key, write the objects again: kubectl get RESOURCE -A -o json | kubectl replace -f -",
-)
 
 _PREFIX = b"k8s:enc:kms:v2:"
 

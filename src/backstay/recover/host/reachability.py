@@ -18,6 +18,7 @@ from backstay.cluster.etcd_binary import version_numbers
 from backstay.cluster.etcd_search import release_of
 from backstay.cluster.peer_handshake import Fault, try_peer
 from backstay.errors.suggest import Command, advice
+from backstay.findings.doctor_cluster import OPEN_THE_PORTS
 from backstay.host import Host
 from backstay.host.discovery import HostFiles, Installation
 from backstay.host.discovery.urls import ADVERTISED, DEFAULT_PEER_URL, absent_addresses, host_of, port_of, urls_of
@@ -27,10 +28,6 @@ from backstay.https.loopback import is_loopback
 from backstay.verdict.description import describe, describe_links
 from backstay.verdict.verdicts import Members, Reconnect
 
-OPEN_THE_PORTS = (
-    "allow etcd's TCP ports (usually 2379 and 2380) between all members, in the firewall of each host and in the security groups "
-    "of the cloud"
-)
 _SAME_AUTHORITY = "give all members the same --peer-trusted-ca-file, and peer certificates from that CA"
 
 

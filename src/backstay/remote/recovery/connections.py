@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from pathlib import Path
 
+from backstay.findings.doctor_cluster import OPEN_THE_PORTS
 from backstay.host.member.interface import Obstacle
-from backstay.recover.host.reachability import OPEN_THE_PORTS
 from backstay.remote.hosts import Hosts
 from backstay.remote.links import find_blocked_links
 from backstay.remote.recovery.plan import Action, PlannedHost

@@ -12,6 +12,7 @@ from backstay.doctor.subjects import data, disk, installation, members, process,
 from backstay.doctor.vitals.ailments import Ailment, Cause
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest, suggests
+from backstay.findings.doctor_cluster import MEMBER_REMOVED
 from backstay.remote.diagnosis import (
     SERVES,
     UNKNOWN,
@@ -128,7 +129,7 @@ def with_removal(row: HostDiagnosis, rows: Sequence[HostDiagnosis]) -> HostDiagn
     has_deeper_cause = row.fault is not None and find_cause([row.fault, removal]) is row.fault
     if not is_unlisted or row.state in (SERVES, UNKNOWN) or has_deeper_cause:
         return row
-    proof = members.MEMBER_REMOVED.at(f"member {row.member}", f"the cluster lists only {', '.join(lists[0])}")
+    proof = MEMBER_REMOVED.at(f"member {row.member}", f"the cluster lists only {', '.join(lists[0])}")
     sentence = f"This pod is not a member of the cluster ({proof.evidence})"
     return replace(
         row,

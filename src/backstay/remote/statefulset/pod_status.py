@@ -5,10 +5,12 @@ from dataclasses import replace
 
 from backstay import errors
 from backstay.doctor.chain import Fault, Link, Role
-from backstay.doctor.subjects import disk, installation, members, process
+from backstay.doctor.subjects import installation, members
 from backstay.doctor.vitals.member import Vitals
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import NO_COMMAND, OWN, READ_ONLY, Command, advice, suggest
+from backstay.findings.doctor_host import ETCD_NOT_RUNNING
+from backstay.findings.doctor_storage import CHECKS_UNFINISHED
 from backstay.host.logs import parse_log
 from backstay.kube.safe_access import has_condition, mapping, text
 from backstay.remote.diagnosis import DOWN, ClusterDiagnosis, HostDiagnosis
@@ -40,11 +42,11 @@ def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
         fact = "etcd does not run" if pod is not None else "the pod does not exist"
         if error := parse_log(name, log_lines(statefulset, name)).last_error:
             fact += f" ({error})"
-        return replace(row, state=DOWN, cause=process.ETCD_NOT_RUNNING.code, sentence=f"{fact}; {unseen}")
+        return replace(row, state=DOWN, cause=ETCD_NOT_RUNNING.code, sentence=f"{fact}; {unseen}")
     is_ready = has_condition(pod or {}, "Ready")
     return replace(
         row,
-        cause=disk.CHECKS_UNFINISHED.code,
+        cause=CHECKS_UNFINISHED.code,
         sentence=f"etcd runs, and its pod is {'ready' if is_ready else 'not ready'}; {unseen}",
         severity=Severity.WARNING if is_ready else Severity.ERROR,
         vitals=(Vitals(name=name, id=name, now=now, is_local=True),),
@@ -100,7 +102,7 @@ def _with_steps_by_hand(row: HostDiagnosis, volumes: Volumes, ready: str) -> Hos
 
 def conclude_from_status(rows: Sequence[HostDiagnosis]) -> ClusterDiagnosis:
     """The answer of the worst row. A pod that is down may keep the others from being ready. Pure."""
-    first = min(rows, key=lambda row: (-row.severity, row.cause == disk.CHECKS_UNFINISHED.code))
+    first = min(rows, key=lambda row: (-row.severity, row.cause == CHECKS_UNFINISHED.code))
     alike = ", ".join(row.host for row in rows if row.sentence == first.sentence)
     return ClusterDiagnosis(
         cause=first.cause,

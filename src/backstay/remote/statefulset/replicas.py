@@ -6,9 +6,10 @@ volumes, those pods could bootstrap a second cluster.
 
 from dataclasses import replace
 
-from backstay.doctor.subjects import process, quorum
+from backstay.doctor.subjects import quorum
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import OWN, ROUTINE, advice, options, suggest
+from backstay.findings.doctor_host import ETCD_NOT_RUNNING
 from backstay.remote.diagnosis import SERVES, ClusterDiagnosis
 from backstay.remote.statefulset.connection import Target
 from backstay.remote.statefulset.workload import StatefulSet
@@ -18,7 +19,7 @@ from backstay.text.plural import counted
 def without_pods(target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
     """The answer for a StatefulSet that somebody has scaled to zero."""
     diagnosis = ClusterDiagnosis(
-        cause=process.ETCD_NOT_RUNNING.code,
+        cause=ETCD_NOT_RUNNING.code,
         sentence=f"{statefulset} has no replicas",
         decision="scale it up to the number of its members. It has no claims, so its pods may start without data",
         severity=Severity.ERROR,

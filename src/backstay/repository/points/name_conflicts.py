@@ -10,20 +10,10 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 
 from backstay import errors
-from backstay.errors.findings import Severity, declare
 from backstay.formats.comparison import Outcome
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
-
-NAME_SHARED = declare(
-    "cluster-name-shared",
-    Severity.WARNING,
-    "Two clusters are backed up under the same name. backstay cannot tell their backups apart: after a backup of one "
-    "cluster, it may skip the backup that is due for the other.",
-    "give one of the clusters another name in its backstay.toml, `[clusters.NAME]`; until then, choose each backup by its id "
-    "from `backstay list REPO`, and check which cluster it is from with `backstay show REPO --at ID`",
-)
 
 _RECENT = timedelta(days=3)
 """Only backups from this period before the newest backup are compared. Each host makes a backup at least once a day."""

@@ -16,9 +16,10 @@ from itertools import chain, takewhile
 from pathlib import Path
 
 from backstay import errors
-from backstay.errors import FormatError, findings
-from backstay.errors.findings import Finding, Severity
+from backstay.errors import FormatError
+from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
+from backstay.findings.snapshots import DATABASE_MISSING, LOG_BEYOND_COMMIT, LOG_ENTRY_UNUSABLE, PASSWORD_LOST
 from backstay.formats import bbolt, schema, wal
 from backstay.formats.bbolt import Database
 from backstay.formats.raft import EntryType, LogEntry
@@ -26,39 +27,13 @@ from backstay.formats.requests import Message, decode_request
 from backstay.formats.wal import Log, Segment
 from backstay.runtime import file_status
 from backstay.snapshot.opened.mapped_files import MappedFile, source_error
-from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT, OpenedStore
+from backstay.snapshot.opened.store import OpenedStore
 from backstay.store import request_errors
 from backstay.store.apply import apply_entry
 from backstay.store.foreign_database import NEXT_STEP_IF_FOREIGN, why_foreign
 from backstay.store.loader import load_state
 from backstay.store.state import StoreState
 from backstay.store.touched_keys import Interest
-
-DATABASE_MISSING = findings.declare(
-    "database-missing",
-    Severity.WARNING,
-    "The data directory has no database. Its write-ahead log is complete, so backstay rebuilt all data from the log. etcd "
-    "itself can do that only if the directory has no raft snapshots; otherwise it refuses to start.",
-    "create a new data directory from this one: `backstay snapshot restore DIR --data-dir NEW`; and find out why "
-    "`member/snap/db` was deleted",
-)
-LOG_ENTRY_UNUSABLE = findings.declare(
-    "log-entry-unusable",
-    Severity.ERROR,
-    "backstay cannot apply an entry of the write-ahead log: the entry cannot be decoded, has an unknown request, or needs a "
-    "record that the database does not have. etcd panics on such an entry. Later entries were not read.",
-    "do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the client URL of "
-    "one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay snapshot verify BACKUP` shows "
-    "whether a snapshot is damaged",
-)
-PASSWORD_LOST = findings.declare(
-    "password-lost",
-    Severity.WARNING,
-    "A user of etcd cannot log in after a restore of this data. backstay found the user's new password only in the write-ahead "
-    "log, where etcd 3.4 stores it as plain text. The database needs a hash of the password, and backstay does not compute "
-    "that hash.",
-    "after the restore, set the password again with `backstay ctl user passwd USER`",
-)
 
 
 def open_directory(

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from backstay.errors import OtherDatabase
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Bucket, Database
 from backstay.formats.hashkv import RecordPage, Span
@@ -29,15 +29,6 @@ _RELEASE_AFTER_BYTES = 64 << 20
 
 _TAIL_PAGE_BYTES = 1 << 20
 _MOST_NAMED = 5
-
-LOG_BEYOND_COMMIT = declare(
-    "log-beyond-commit",
-    Severity.WARNING,
-    "backstay left out the last entries of the write-ahead log, because this member does not know whether the cluster "
-    "committed them. Clients may have been told that some of these writes succeeded.",
-    "if a majority of the members is running, read from a running member instead; if not, and if this directory has the "
-    "newest data, add --adopt-log to include the entries",
-)
 
 
 class OpenedStore(Closing):

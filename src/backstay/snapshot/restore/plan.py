@@ -11,10 +11,9 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import fragment
+from backstay.findings.snapshots import LOG_BEYOND_COMMIT, SALVAGED
 from backstay.formats import mvcc
-from backstay.snapshot.consistency import SALVAGED
 from backstay.snapshot.inspect import Trailer
-from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT
 from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS, describe_dropped, describe_leases
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.source_check import SourceFacts

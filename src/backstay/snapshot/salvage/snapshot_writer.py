@@ -6,9 +6,9 @@ from pathlib import Path
 from backstay import errors
 from backstay.durable import Disk, durable_file
 from backstay.errors.findings import Severity
+from backstay.findings.etcd_files import VERSION_GAP
 from backstay.formats import mvcc, schema
 from backstay.formats.mvcc import RevisionKey
-from backstay.formats.record_scan import VERSION_GAP
 from backstay.formats.schema import Lease
 from backstay.snapshot.canonical import BucketElement, Element, SnapshotFile, build_canonical
 from backstay.snapshot.opened import open_file

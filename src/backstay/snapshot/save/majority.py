@@ -10,8 +10,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.findings.snapshots import MEMBER_OUTVOTED
 from backstay.snapshot.hash_history import HashHistoryFile, read_differences
 from backstay.snapshot.save.hash_check import Comparison, Verdict
 from backstay.text.values import MemberId, hex_id
@@ -20,13 +21,6 @@ lazy from backstay.etcd.member_addresses import locate_members
 lazy from backstay.runtime.clock import SystemClock
 
 _log = logging.getLogger(__name__)
-
-MEMBER_OUTVOTED = declare(
-    "member-outvoted",
-    Severity.WARNING,
-    "A member has other data than the members that agree. The last backup has their data, and not that of this member.",
-    "run `sudo backstay doctor` on a host of etcd; when the members agree again, make a new backup with `backstay run --now`",
-)
 
 
 class SenderOutvoted(errors.MembersDisagree):

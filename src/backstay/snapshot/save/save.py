@@ -17,6 +17,7 @@ from backstay.durable.nameless_file import NamelessFile
 from backstay.durable.writeback import Flushing
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
+from backstay.findings.backup_contents import SNAPSHOT_STALE
 from backstay.formats.hashkv import HashKV
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.snapshot.hash_history import HashHistoryFile
@@ -32,7 +33,6 @@ from backstay.snapshot.save.stored_hash_check import StoredCheck, check_stored_h
 from backstay.snapshot.save.stream import Received, receive
 from backstay.snapshot.save.target import check_target, refuse_newer
 from backstay.snapshot.save.verify import SaveProof, prove
-from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.snapshot.status import Status, status_of
 from backstay.snapshot.verify import Check, Level
 from backstay.telemetry import Progress, SilentProgress

@@ -11,8 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
-from backstay.errors import FormatError, findings
+from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
+from backstay.findings.snapshots import HASH_NOT_COMPARED, MEMBER_NOT_COMPARED, MEMBER_RELEASE_SUSPECT, RELEASE_SUSPECT
 from backstay.formats.hashkv import CURRENT_RULE, HashRule
 from backstay.runtime.clock import Clock
 from backstay.snapshot import consistency
@@ -26,29 +27,6 @@ from backstay.telemetry import Progress
 from backstay.text.values import Revision
 
 _SHOWN = 10
-
-MEMBER_RELEASE_SUSPECT = findings.declare(
-    "member-release-suspect",
-    Severity.WARNING,
-    "The member runs etcd 3.5.0, 3.5.1 or 3.5.2, which can lose writes on one member in a crash. A check of the saved file "
-    "alone cannot detect such a loss.",
-    "check that all members have the same data: run `sudo backstay doctor` on the host of a member. Then save a snapshot of "
-    "every member, and upgrade to the newest 3.5",
-)
-HASH_NOT_COMPARED = findings.declare(
-    "hashkv-not-compared",
-    Severity.WARNING,
-    "The keys in the saved file could not be compared with those of the member, because the member returned no comparable hash "
-    "(HashKV). All other checks were made.",
-    "remove the cause that this warning reports, and save again",
-)
-MEMBER_NOT_COMPARED = findings.declare(
-    "member-not-compared",
-    Severity.NOTE,
-    "The keys of a member could not be compared with those in the saved file, because the member did not return their hash.",
-    "nothing to do if the member is stopped or unreachable on purpose; otherwise add a reachable address of the member "
-    "to --endpoints",
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +99,7 @@ def _prove(
         compared = [hash_check.compare(answer.result(), revision, compact_revision, file_hash) for answer in answers]
     own = compared[0] if asks_source else None
     _refuse_own_difference(source, own)
-    found = [finding for finding in found if finding.code != consistency.RELEASE_SUSPECT.code]
+    found = [finding for finding in found if finding.code != RELEASE_SUSPECT.code]
     found += _doubts(source, inspection, etcd_version, own, compared)
     return SaveProof(inspection, reached(checks, Level.COHERENT), tuple(checks), tuple(compared), tuple(found))
 

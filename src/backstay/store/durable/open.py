@@ -25,6 +25,7 @@ from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known
 from backstay.errors.suggest import OWN, advice, options, suggest
+from backstay.findings.etcd_files import GAPS_LEFT
 from backstay.formats.bbolt import Database
 from backstay.formats.data_directory import DATABASE, FIRST_SEGMENT, MEMBER, SNAP, WAL
 from backstay.formats.encryption_metadata import name_of
@@ -37,7 +38,7 @@ from backstay.store.durable.create import Founder, empty_buckets, found_store, w
 from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
 from backstay.store.durable.file_locks import DirectoryLocks
 from backstay.store.durable.journal import Journal, JournalStart
-from backstay.store.durable.version_gaps import GAPS_LEFT, close_version_gaps, is_miscounted, last_version_gap
+from backstay.store.durable.version_gaps import close_version_gaps, is_miscounted, last_version_gap
 from backstay.store.durable.wal_replay import consistent_index, open_base, read_segments, release_pages, replay, unmap
 from backstay.store.durable.wal_writer import Done
 from backstay.store.encryption import Sealing

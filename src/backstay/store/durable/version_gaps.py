@@ -8,8 +8,6 @@ can read the records that are removed.
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from backstay.errors import findings
-from backstay.errors.findings import Severity
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Database
 from backstay.formats.bbolt.layout import Item
@@ -22,14 +20,6 @@ from backstay.store.durable.disk import StoreDisk
 from backstay.store.durable.file_locks import DirectoryLocks
 from backstay.store.hashkv import survey_natively
 from backstay.text.values import NO_COMPACTION, Revision
-
-GAPS_LEFT = findings.declare(
-    "version-gap-left",
-    Severity.WARNING,
-    "The records of a key skip versions, and `backstay serve` has not closed these gaps. It serves the data correctly, but a real "
-    "etcd on this directory or on its snapshots would store wrong versions.",
-    "before real etcd takes over, compact the store at its current revision, and then run `backstay ctl defrag`",
-)
 
 
 def last_version_gap(database: Database) -> int:

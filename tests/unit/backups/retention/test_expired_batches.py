@@ -8,9 +8,10 @@ import pytest
 
 from backstay.backups.copy.plan import make_plan
 from backstay.backups.restore.verify import verify
-from backstay.backups.restore.verify_archive import ARCHIVE_DAMAGED, archive_findings
+from backstay.backups.restore.verify_archive import archive_findings
 from backstay.backups.retention.sweep import plan_sweep, sweep
 from backstay.crypto.object_encryption import ObjectClass
+from backstay.findings.repositories import ARCHIVE_DAMAGED
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.selection import choose

@@ -12,13 +12,13 @@ from click.shell_completion import CompletionItem
 
 from backstay.cli import invocation
 from backstay.cli.commands.completion.command_line import Line, read_line
+from backstay.findings.catalogue import catalogue
 from backstay.runtime import file_status
 lazy from backstay import errors
 lazy from backstay.blobs.location import parse_location
 lazy from backstay.cli.commands.completion import kube_objects
-lazy from backstay.cli.commands.explain.finding_modules import load_findings
 lazy from backstay.cli.options.backup_arguments import RepositoryArgument, SourceArgument
-lazy from backstay.errors import BackstayError, findings
+lazy from backstay.errors import BackstayError
 lazy from backstay.policy.tiers import BUILT_IN
 lazy from backstay.repository.lineage.catalogue import read_catalogue
 lazy from backstay.resolve.repositories import Access, opened_repository
@@ -112,8 +112,7 @@ def _tiers(_line: Line) -> list[str]:
 
 
 def _codes(_line: Line) -> list[str]:
-    load_findings()
-    return [*errors.catalogue(), *findings.catalogue()]
+    return [*errors.catalogue(), *catalogue()]
 
 
 def _repositories(line: Line) -> list[str]:

@@ -19,13 +19,12 @@ from backstay.config.parser import Reading, check_file, text_with_newlines
 from backstay.config.problems import Mistake, nearest
 from backstay.config.toml_lines import line_of, lines_of_keys
 from backstay.errors import ExitStatus
-from backstay.errors.findings import catalogue
 from backstay.errors.suggest import OWN, suggest
+from backstay.findings.catalogue import catalogue
 from backstay.policy.effect import burst_warning
 from backstay.runtime import file_status
 from backstay.text.file_references import POD_SECRETS
 from backstay.text.plural import counted
-lazy from backstay.cli.commands.explain.finding_modules import load_findings
 lazy from backstay.daemon.alerts import chosen_receivers, send_test
 lazy from backstay.doctor.accepted_warnings import acceptable, why_not_acceptable
 lazy from backstay.jobs.setup.configured_keys import check_identities
@@ -140,7 +139,6 @@ def _wrong_codes(path: Path, configuration: Configuration) -> Iterator[Mistake]:
     codes = [(cluster.name, code) for cluster in configuration.clusters.values() for code in cluster.accept_warnings]
     if not codes:
         return
-    load_findings()
     lines = lines_of_keys(text_with_newlines(path.read_bytes()))
     for cluster, code in codes:
         if why := why_not_acceptable(code):

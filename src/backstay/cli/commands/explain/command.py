@@ -1,8 +1,4 @@
-"""`backstay explain`: explain the code of an error or a finding, or a message of etcd.
-
-It imports every module that declares findings (`cli/commands/explain/finding_modules.py`), because a finding is added to the
-catalogue when its module is imported. No other code may depend on that side effect.
-"""
+"""`backstay explain`: explain the code of an error or a finding, or a message of etcd."""
 
 import difflib
 from dataclasses import dataclass
@@ -11,11 +7,10 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.explain.etcd_messages import Message, find_message
-from backstay.cli.commands.explain.finding_modules import load_findings
 from backstay.cli.context import Call, own_command
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import columns
-from backstay.errors import findings
+from backstay.findings.catalogue import catalogue
 
 _TERMS = {
     "raft": "Raft is the algorithm by which the members of etcd agree. They elect a leader, which writes each change into its log "
@@ -79,7 +74,6 @@ def command(call: Call, *, code: str | None) -> None:
 
 def explanations() -> list[Explanation]:
     """Every error in the order of its declaration, then every finding by code."""
-    load_findings()
     of_errors = [
         Explanation(
             code=kind.code,
@@ -94,7 +88,7 @@ def explanations() -> list[Explanation]:
     ]
     of_findings = [
         Explanation(code=kind.code, kind="finding", meaning=kind.meaning, next=kind.remedy, severity=str(kind.severity))
-        for _, kind in sorted(findings.catalogue().items())
+        for _, kind in sorted(catalogue().items())
     ]
     return of_errors + of_findings
 

@@ -11,8 +11,8 @@ from backstay.doctor import signatures
 from backstay.doctor.rules import RULES
 from backstay.doctor.signatures import Signature
 from backstay.doctor.subjects import stalls
-from backstay.doctor.subjects.disk import CLOSED_TO_ETCD
 from backstay.doctor.vitals.log_events import PHRASES, EventKind, heavy_key
+from backstay.findings.doctor_storage import CLOSED_TO_ETCD, HEAVY_REQUESTS, SLOW_DISK
 from backstay.text.phrases import normalized, says
 
 
@@ -138,9 +138,9 @@ MESSAGES: tuple[Message, ...] = (
     ),
     Message(
         PHRASES[EventKind.SLOW_SYNC],
-        stalls.SLOW_DISK.meaning,
+        SLOW_DISK.meaning,
         "sudo backstay doctor",
-        stalls.SLOW_DISK.remedy,
+        SLOW_DISK.remedy,
         "slow-disk",
     ),
     Message(
@@ -247,7 +247,7 @@ def find_message(text: str) -> Message | None:
     if signatures.is_harmless(pasted):
         return None
     if says(PHRASES[EventKind.SLOW_REQUEST], pasted) and heavy_key(text):
-        kind = stalls.HEAVY_REQUESTS
+        kind = HEAVY_REQUESTS
         return Message((), kind.meaning, "sudo backstay doctor", kind.remedy, stalls.heavy_requests.cause)
     rows = sorted(signatures.ALL, key=lambda row: not row.is_general)
     # `permission denied` is more often about the person than about etcd.

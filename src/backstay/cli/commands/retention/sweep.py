@@ -3,7 +3,7 @@
 import click
 
 from backstay.backups.retention.confirmed_marks import confirmed_marks
-from backstay.backups.retention.merge_proof import MERGE_WRONG, MergeProofs
+from backstay.backups.retention.merge_proof import MergeProofs
 from backstay.backups.retention.sweep import ClusterPolicy, SweepPlan, SweepResult, plan_sweep, sweep
 from backstay.cli.commands.retention.policy import parse_period
 from backstay.cli.options.repository import RepositoryCall, repository_command
@@ -11,6 +11,7 @@ from backstay.cli.options.shared import switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.errors import ExitStatus
+from backstay.findings.repositories import MERGE_WRONG
 from backstay.resolve.breaks import warn_of
 from backstay.resolve.retention_policy import configured_policies, copied_points, with_entry_of
 from backstay.text.values import size_text

@@ -25,8 +25,8 @@ from backstay.history.events import find_events, one_per_event
 from backstay.repository.notes.verification_results import DRILLED, SAME_FILE
 from backstay.text.plural import counted
 from backstay.text.values import size_text
-lazy from backstay.backups.companions.collect import COMPANION_NOT_MOUNTED
 lazy from backstay.backups.restore.restore import RestoredPoint
+lazy from backstay.findings.backup_contents import COMPANION_NOT_MOUNTED
 
 
 def show_plan(call: Call, plan: AgentPlan | Mapping[str, bool]) -> None:

@@ -23,6 +23,8 @@ from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
 from backstay.etcd.connection_options import Endpoint
+from backstay.findings.backup_contents import SNAPSHOT_STALE
+from backstay.findings.snapshots import MEMBER_OUTVOTED
 from backstay.jobs.backup.destinations import opened_plain_destination
 from backstay.policy.plain_retention import DEFAULT_KEEP_LAST, Reason, Retention
 from backstay.policy.retention.periods import Period
@@ -33,9 +35,8 @@ from backstay.resolve.connection_options import ConnectionSettings, duration_sec
 from backstay.resolve.identities import with_recipient_files
 from backstay.resolve.repositories import Access
 from backstay.runtime import file_status
-from backstay.snapshot.save.majority import MEMBER_OUTVOTED, from_majority
+from backstay.snapshot.save.majority import from_majority
 from backstay.snapshot.save.member_choice import running_source
-from backstay.snapshot.stale_snapshot import SNAPSHOT_STALE
 from backstay.text.sizes import read_size
 from backstay.text.values import size_text
 

@@ -15,7 +15,7 @@ from backstay.cli.output.tables import columns, pairs, printable
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.errors.suggest import OWN, suggest
-from backstay.formats.bbolt.findings import FILE_TRUNCATED
+from backstay.findings.etcd_files import FILE_TRUNCATED
 from backstay.resolve.folders import needs_choice
 from backstay.snapshot.opened import Unpacking, open_store, refuse_living
 from backstay.snapshot.opened.downloads import shown, typed
