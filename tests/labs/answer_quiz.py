@@ -16,10 +16,21 @@ sys.path.insert(0, str(Path(__file__).parent))
 from claims import CLAIMS  # type: ignore[import-not-found]  # beside this file
 
 from backstay.cluster.etcd_binary import find_etcd, version_numbers
+from backstay.lab.cluster.scene import Scene
 from backstay.lab.quiz import WORLD, read_questions
-from backstay.lab.quiz.facts import answer_of, is_right
+from backstay.lab.quiz.facts import _ANSWERS, _CLIENT_CHECKS, is_right
 from backstay.lab.reference_solutions import Bench, bench
 from backstay.telemetry import SilentProgress
+
+
+def answer_of(fact: str, scene: Scene) -> str:
+    """The right answer in the present etcd; "" if the question asks for a change."""
+    if fact in ("old_value", "whole_file"):
+        return str(scene.truth["old" if fact == "old_value" else "whole"])
+    if fact in _CLIENT_CHECKS:
+        return ""
+    with scene.client() as client:
+        return _ANSWERS[fact](client)
 
 
 def main(etcd: str) -> None:

@@ -6,15 +6,27 @@ Started by `test_wrong_turns`; a turn begins with the lab as it was, or goes on 
 import json
 import sys
 import time
+import tomllib
 from contextlib import ExitStack
 from pathlib import Path
+from typing import Any
 
 from backstay.cluster.etcd_binary import find_etcd
-from backstay.lab.definition import load, wrong_turns
+from backstay.lab.definition import load
 from backstay.lab.reference_solutions import bench
 from backstay.telemetry import SilentProgress
 
 PATIENCE = 20.0
+
+
+def wrong_turns(name: str) -> list[dict[str, Any]]:
+    """Known mistakes of learners, which the judge must not accept.
+
+    Each has a `name`, its `commands`, the expected answer of the judge (`says`), and the `engine` if it matters. With `goes_on`,
+    its commands run in the lab as the previous mistake has left it; otherwise the lab is created again.
+    """
+    found = tomllib.loads((Path(__file__).with_name("wrong_turns") / f"{name}.toml").read_text())
+    return list(found["turn"])
 
 
 def main(name: str, engine: str, etcd: str) -> None:

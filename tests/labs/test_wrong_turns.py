@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.lab.definition import NAMES, wrong_turns
+from backstay.lab.definition import NAMES
+from tests.labs.take_wrong_turns import wrong_turns
 from tests.support.commands.ordinary_user import OrdinaryUser
 from tests.support.harness import peers
 

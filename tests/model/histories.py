@@ -13,6 +13,7 @@ from tests.model.etcd_model import EtcdModel
 from tests.model.steps import Check, Compact, DeleteRange, Grant, Put, RandomHistory, Range, Revoke, Step, Txn
 from tests.support.etcd.bbolt_structure import check_structure
 from tests.support.etcd.etcd_process import EtcdProcess
+from tests.support.etcd.surveyed_keys import live_keys
 from tests.support.etcd.surviving_records import surviving_records
 from tests.unit.formats import databases
 
@@ -154,7 +155,7 @@ def compare(
         survey.feed(page, spans)
     survey.finish()
     assert [str(finding) for finding in survey.findings] == [], where
-    assert set(survey.live_keys()) == set(model.live()), where
+    assert live_keys(survey) == set(model.live()), where
     lowest = max(compact, 1) + (0 if rule.answers_at_compact_revision else 1)
     for revision in range(min(lowest, model.revision + 1), model.revision + 1):
         answer = client.maintenance.hash_kv(revision)

@@ -7,10 +7,11 @@ from collections import Counter
 from datetime import UTC, datetime
 from pathlib import Path
 
-from backstay.lab.cluster.kubelet import Container, Kubelet
+from backstay.lab.cluster.kubelet import Container
 from backstay.lab.cluster.pods import Pod, command_of
 from tests.outages.daemon import start_daemon
 from tests.outages.systemd import Service
+from tests.support.hosts.controlled_kubelet import ControlledKubelet
 from tests.support.life.machine import Machine
 
 _SNAPSHOTS = "/var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots"
@@ -26,7 +27,7 @@ PATH=/usr/local/bin exec {command}
 """
 
 
-class MachineKubelet(Kubelet):
+class MachineKubelet(ControlledKubelet):
     """It works while `service` runs. `launches` counts the containers of each pod."""
 
     def __init__(self, machine: Machine, service: Service) -> None:

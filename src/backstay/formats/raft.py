@@ -169,15 +169,6 @@ def decode_conf_change(data: bytes) -> ConfChange:
     return ConfChange(_change_kind(numbers[2]), MemberId(numbers[3]), member, is_promote, numbers[1])
 
 
-def encode_conf_change_v2(change: ConfChangeV2) -> bytes:  # used by: the tests, which read it back
-    """raftpb.ConfChangeV2, the data of an entry."""
-    steps = (
-        protowire.bytes_field(2, protowire.int_field(1, step.kind) + protowire.int_field(2, step.node_id))
-        for step in change.steps
-    )
-    return protowire.int_field(1, change.transition) + b"".join(steps) + protowire.optional_bytes(3, change.context)
-
-
 def decode_conf_change_v2(data: bytes) -> ConfChangeV2:
     """raftpb.ConfChangeV2. Raises `FormatError`."""
     transition, context, steps = 0, b"", []

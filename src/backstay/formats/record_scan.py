@@ -305,10 +305,6 @@ class KeyspaceSurvey:
         """The ids of leases that have live keys."""
         return set(self._leases.values())
 
-    def live_keys(self) -> Iterable[bytes]:  # used by: the tests, which compare the keys with a model
-        """The user keys that exist at the last revision, in no particular order."""
-        return (key for key, life in self._newest.items() if life & 1)
-
     def _report(self, kind: FindingKind, subject: str, evidence: str) -> None:
         count = self._counts.get(kind.code, 0) + 1
         self._counts[kind.code] = count

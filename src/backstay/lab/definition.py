@@ -4,7 +4,6 @@ labs/exam/words.toml            the text on the screen: story, question, hints, 
           state.py              creates the state and breaks it
           judge.py              the answer to the question, the facts, and a sentence for each known mistake
           etcd.sh, backstay.sh  the two reference solutions, with explanations
-          wrong-turns.toml      mistakes that learners have made, and what the judge must answer
 """
 
 import functools
@@ -13,7 +12,6 @@ import tomllib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 from backstay import errors
 from backstay.lab.cluster.scene import Scene
@@ -130,13 +128,3 @@ def load(name: str) -> Lab:
     lab = importlib.import_module(f"backstay.lab.labs.{name}").make(words)
     assert isinstance(lab, Lab)
     return lab
-
-
-def wrong_turns(name: str) -> list[dict[str, Any]]:  # used by: the tests, which make these mistakes
-    """Known mistakes of learners, which the judge must not accept.
-
-    Each has a `name`, its `commands`, the expected answer of the judge (`says`), and the `engine` if it matters. With `goes_on`,
-    its commands run in the lab as the previous mistake has left it; otherwise the lab is created again.
-    """
-    found = tomllib.loads((_FOLDER / name / "wrong-turns.toml").read_text(encoding="utf-8"))
-    return list(found["turn"])

@@ -36,9 +36,9 @@ from backstay.etcd.client import Client
 from backstay.host import LocalHost
 from backstay.host.discovery import HostFiles, systemd_unit
 from backstay.host.systemd import Systemd
-from backstay.lab.cluster.kubelet import Kubelet
 from backstay.lab.tools import api_server
 from tests.support.harness.peers import Peer
+from tests.support.hosts.controlled_kubelet import ControlledKubelet
 from tests.support.hosts.kubelet import DATA, MORTAL, PKI, WAIT_SECONDS, ControlPlane
 from tests.support.hosts.service_manager import UNIT
 
@@ -285,7 +285,7 @@ class PodHost(Host):
         behind.mkdir()
         self._programs = {"etcd": [*MORTAL, str(self.plane.path(PROGRAM))]}
         self._is_active = False
-        self._kubelet = Kubelet(
+        self._kubelet = ControlledKubelet(
             self.root,
             self._programs,
             behind,

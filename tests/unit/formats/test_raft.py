@@ -20,6 +20,7 @@ from backstay.formats.raft import (
     LogEntry,
 )
 from backstay.text.values import MemberId
+from tests.support.etcd.conf_changes import encode_conf_change_v2
 from tests.support.etcd.membership_strategies import CONF_STATES, IDS, MEMBERS
 
 U64 = st.integers(0, (1 << 64) - 1)
@@ -93,7 +94,7 @@ def test_configuration_changes_come_back_as_they_were(change: ConfChange) -> Non
 
 @given(CHANGES_V2)
 def test_configuration_changes_of_several_nodes_come_back_as_they_were(change: ConfChangeV2) -> None:
-    assert raft.decode_conf_change_v2(raft.encode_conf_change_v2(change)) == change
+    assert raft.decode_conf_change_v2(encode_conf_change_v2(change)) == change
 
 
 @given(CONF_STATES)

@@ -13,6 +13,7 @@ from backstay.formats.hashkv import feed_hash, hash_kv
 from backstay.formats.record_scan import MAX_FINDINGS, KeyspaceSurvey, compact_revision_from
 from backstay.text.values import NO_COMPACTION, Revision
 from tests.support.etcd.mvcc_histories import histories, survive
+from tests.support.etcd.surveyed_keys import live_keys
 from tests.support.samples import golden
 from tests.unit.formats import databases
 
@@ -127,7 +128,7 @@ def test_any_history_of_a_server_is_sound_before_and_after_compaction(data: st.D
     assert [str(finding) for finding in survey.findings] == []
     newest = {record.item.key: record for record in records}
     live = {key for key, record in newest.items() if not record.revision.tombstone}
-    assert set(survey.live_keys()) == live
+    assert live_keys(survey) == live
     assert survey.totals.live_key_count == len(live)
     assert survey.totals.tombstone_count == sum(record.revision.tombstone for record in records)
 

@@ -19,6 +19,7 @@ from backstay.store.request_errors import Refusal
 from backstay.store.state import StoreState
 from backstay.store.touched_keys import Interest
 from backstay.text.values import MemberId
+from tests.support.etcd.conf_changes import encode_conf_change_v2
 from tests.support.samples import golden
 from tests.unit.store.sample_states import database, do, empty, observable, refusal_of
 
@@ -88,7 +89,7 @@ def test_a_change_that_describes_another_member_is_damage(state: StoreState) -> 
 
 def test_the_new_form_of_a_change_removes_too(state: StoreState) -> None:
     changes = ConfChangeV2((ConfChangeStep(ConfChangeType.REMOVE_NODE, TWO.id),))
-    applied = apply_entry(state, LogEntry(1, 3, EntryType.CONF_CHANGE_V2, raft.encode_conf_change_v2(changes)))
+    applied = apply_entry(state, LogEntry(1, 3, EntryType.CONF_CHANGE_V2, encode_conf_change_v2(changes)))
     assert applied.refused is None and list(state.cluster.members) == [ONE.id]
 
 

@@ -126,24 +126,11 @@ class Kubelet:
         with self._lock:
             self._is_paused = False
 
-    def restart(self) -> None:  # used by: the tests, for `systemctl restart`
-        """Forget failures and old pods, as a new process of the kubelet does; running pods keep running."""
-        with self._lock:
-            self._forget()
-
     def process(self, name: str) -> subprocess.Popen[bytes] | None:
         """The process of a pod; None if it does not run."""
         found = self._running.get(name)
         process = found.process if found is not None else None
         return process if process is not None and process.poll() is None else None
-
-    def stop_all(self) -> None:  # used by: the tests, for an orderly shutdown of a host
-        """Stop every pod in an orderly way. Pause the kubelet first, or it starts them again."""
-        self._end_all(kill=False)
-
-    def kill_all(self) -> None:  # used by: the tests, for a power failure of a host
-        """Kill every pod, as in a power failure. Pause the kubelet first, or it starts them again."""
-        self._end_all(kill=True)
 
     def close(self, *, kill: bool = True) -> None:
         """Stop the thread and every process."""

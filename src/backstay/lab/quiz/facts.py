@@ -74,13 +74,3 @@ _ANSWERS: dict[str, Callable[[Client], str]] = {
     ) else "",
 }  # fmt: skip
 _CLIENT_CHECKS: dict[str, Callable[[Client], bool]] = {"version_three": _has_version_three, "soon_gone": _ends_soon}
-
-
-def answer_of(fact: str, scene: Scene) -> str:  # used by: the tests, which answer the quiz
-    """The right answer in the present etcd; "" if the question asks for a change."""
-    if fact in ("old_value", "whole_file"):
-        return str(scene.truth["old" if fact == "old_value" else "whole"])
-    if fact in _CLIENT_CHECKS:
-        return ""
-    with scene.client() as client:
-        return _ANSWERS[fact](client)
