@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import click
 
-from backstay.resolve.connection_options import FALSE_WORDS, TRUE_WORDS
+from backstay.text.go_syntax import FALSE_WORDS, TRUE_WORDS
 
 DEFAULT_SECTION = "Options"
 END_OF_OPTIONS = "--"

@@ -14,11 +14,28 @@ def is_valid_for(names: frozenset[str], host: str) -> bool:
     return not {host, f"*.{host.partition('.')[2]}"}.isdisjoint(map(str.lower, names))
 
 
-def names_of(certificate: x509.Certificate) -> frozenset[str]:
-    """The DNS names and IP addresses for which the certificate is valid."""
+def alternative_names(certificate: x509.Certificate) -> list[x509.GeneralName]:
+    """Return the subject alternative names of `certificate`, of all types."""
     try:
-        alternatives = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        return list(certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
     except x509.ExtensionNotFound:
-        return frozenset()
-    addresses = (str(address) for address in alternatives.get_values_for_type(x509.IPAddress))
-    return frozenset([*alternatives.get_values_for_type(x509.DNSName), *addresses])
+        return []
+
+
+def hosts_of(certificate: x509.Certificate) -> tuple[str, ...]:
+    """Return the DNS names and IP addresses for which `certificate` is valid, in their original order."""
+    names = alternative_names(certificate)
+    return tuple(str(name.value) for name in names if isinstance(name, x509.DNSName | x509.IPAddress))
+
+
+def names_of(certificate: x509.Certificate) -> frozenset[str]:
+    """Return `hosts_of` as a set."""
+    return frozenset(hosts_of(certificate))
+
+
+def general_name(host: str) -> x509.GeneralName:
+    """Return the subject alternative name for a DNS name or an IP address."""
+    try:
+        return x509.IPAddress(ip_address(host))
+    except ValueError:
+        return x509.DNSName(host)

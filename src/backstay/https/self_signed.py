@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 
 from cryptography import x509
 
+from backstay.https.certificate_names import names_of
 from backstay.https.proxies import Proxy, tunnel
 from backstay.https.tls import Trust, client_context
 
@@ -34,7 +35,7 @@ def is_own_authority(authority_pem: bytes, address: str) -> bool:
             certificates = x509.load_pem_x509_certificates(authority_pem)
             host = url.hostname or ""
             fitting = {host, f"*.{host.partition('.')[2]}"}
-            return any(_signs(certificate) and fitting & _names(certificate) for certificate in certificates)
+            return any(_signs(certificate) and fitting & names_of(certificate) for certificate in certificates)
         except ValueError:
             return False
 
@@ -44,15 +45,6 @@ def _signs(certificate: x509.Certificate) -> bool:
         return certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
     except x509.ExtensionNotFound:
         return False
-
-
-def _names(certificate: x509.Certificate) -> set[str]:
-    try:
-        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except x509.ExtensionNotFound:
-        return set()
-    numbers = names.get_values_for_type(x509.IPAddress)
-    return {*names.get_values_for_type(x509.DNSName), *map(str, numbers)}
 
 
 class Relay:

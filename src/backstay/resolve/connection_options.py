@@ -10,14 +10,13 @@ from dataclasses import dataclass, field
 from types import MappingProxyType
 
 from backstay import errors
+from backstay.text.go_syntax import FALSE_WORDS, TRUE_WORDS
 from backstay.text.values import duration_seconds as duration_seconds
 
 Flags = Mapping[str, tuple[str, ...]]
 """The given flags by their field in `ConnectionSettings`, each with all its values in their order."""
 
 PREFIXES = ("BACKSTAY_", "ETCDCTL_")
-TRUE_WORDS = ("1", "t", "T", "true", "TRUE", "True")
-FALSE_WORDS = ("0", "f", "F", "false", "FALSE", "False")
 
 
 @dataclass(frozen=True, slots=True)

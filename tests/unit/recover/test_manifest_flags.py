@@ -12,8 +12,8 @@ from backstay.durable import LocalDisk
 from backstay.host import LocalHost
 from backstay.host.discovery import HostFiles
 from backstay.host.discovery.pod_manifest import read_pod
+from backstay.https.certificate_names import alternative_names
 from backstay.recover.host import new_host
-from backstay.recover.host.relocation import alternative_names
 from backstay.recover.host.saved_pki import ControlPlaneChange, SavedControlPlane, SavedPki, change_on
 from backstay.recover.sources.authority import certificates_in
 from backstay.runtime.clock import SystemClock

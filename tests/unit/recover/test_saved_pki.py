@@ -12,10 +12,11 @@ import trustme
 
 from backstay.durable import LocalDisk
 from backstay.host import LocalHost
+from backstay.https.certificate_names import alternative_names
 from backstay.recover.host.lockout import HostEvidence, Lockout, PkiWish
 from backstay.recover.host.pki_change import change_to_saved
 from backstay.recover.host.plan import PkiAction
-from backstay.recover.host.relocation import Relocation, alternative_names
+from backstay.recover.host.relocation import Relocation
 from backstay.recover.host.saved_pki import SavedControlPlane, SavedPki, awaited_pki
 from backstay.recover.journal_lines import DIRECTORY, NAME
 from backstay.recover.sources.authority import certificates_in

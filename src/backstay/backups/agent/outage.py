@@ -8,10 +8,10 @@ from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.durable.notes import read_note, remove_note, write_note
 from backstay.durable.state_directory import StateDirectory
+from backstay.runtime.clock import boot_id
 
 RUNS_BEFORE_ALERT = 3
 """A restart of etcd, as in an upgrade, is over before the third run."""
-_BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
 def count_run(state: Path, cluster: str, *, is_outage: bool) -> int:
@@ -23,7 +23,7 @@ def count_run(state: Path, cluster: str, *, is_outage: bool) -> int:
     if not is_outage:
         remove_note(file)
         return 0
-    boot = _boot_id()
+    boot = boot_id()
     runs = 1
     with suppress(OSError, ValueError, TypeError, KeyError):
         stored = json.loads(read_note(file))
@@ -32,9 +32,3 @@ def count_run(state: Path, cluster: str, *, is_outage: bool) -> int:
     with suppress(errors.BackstayError):
         write_note(LocalDisk(), file, json.dumps({"boot": boot, "runs": runs}).encode())
     return runs
-
-
-def _boot_id() -> str:
-    with suppress(OSError):
-        return _BOOT_ID.read_text(encoding="ascii").strip()
-    return ""

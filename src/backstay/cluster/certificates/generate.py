@@ -4,7 +4,6 @@ The extensions are those of kubeadm's certificates. Subject and authority key id
 require them, such as the default context of Python 3.13. Private keys have the traditional PEM formats of kubeadm.
 """
 
-import ipaddress
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -24,6 +23,7 @@ from cryptography.hazmat.primitives.serialization import (
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from backstay.cluster.certificates.layout import CertificateKind
+from backstay.https.certificate_names import general_name
 
 PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 Entropy = Callable[[int], bytes]
@@ -143,7 +143,7 @@ def issue(
         extended = x509.ExtendedKeyUsage([*purposes, ExtendedKeyUsageOID.CLIENT_AUTH])
         builder = builder.add_extension(extended, critical=False)
     if hosts:
-        names = x509.SubjectAlternativeName([_general_name(host) for host in hosts])
+        names = x509.SubjectAlternativeName([general_name(host) for host in hosts])
         builder = builder.add_extension(names, critical=False)
     return builder.sign(signer, hashes.SHA256())
 
@@ -160,10 +160,3 @@ def _key_usage(kind: CertificateKind) -> x509.KeyUsage:
         encipher_only=False,
         decipher_only=False,
     )
-
-
-def _general_name(host: str) -> x509.GeneralName:
-    try:
-        return x509.IPAddress(ipaddress.ip_address(host))
-    except ValueError:
-        return x509.DNSName(host)

@@ -19,6 +19,7 @@ from backstay.cluster.certificates import generate
 from backstay.cluster.certificates.generate import BACKDATED, Algorithm, PrivateKey
 from backstay.cluster.certificates.layout import AUTHORITY, KINDS, LOOPBACK_HOSTS, CertificateKind
 from backstay.errors.known_values import known
+from backstay.https.certificate_names import hosts_of
 
 SIZE_LIMIT_BYTES = 1 << 20
 MOST_DAYS = 36_500
@@ -220,7 +221,7 @@ def _kept(kind: CertificateKind, found: x509.Certificate, directory: Path, *, ha
         has_key,
         found.subject.rfc4514_string(),
         kind.usages,
-        names_of(found),
+        hosts_of(found),
         found.not_valid_before_utc,
         found.not_valid_after_utc,
     )
@@ -249,19 +250,10 @@ def _notices(
     notices = []
     if found.not_valid_after_utc <= now:
         notices.append(f"{path} expired on {found.not_valid_after_utc:%Y-%m-%d} but is kept; add --renew, or {replace}")
-    missing = [host for host in hosts if host not in names_of(found)] if kind.for_servers else []
+    missing = [host for host in hosts if host not in hosts_of(found)] if kind.for_servers else []
     if missing:
         notices.append(f"{path} is kept but is not valid for {', '.join(missing)}; to replace it, {replace}")
     return notices
-
-
-def names_of(certificate: x509.Certificate) -> tuple[str, ...]:
-    """The names and addresses that `certificate` is valid for."""
-    try:
-        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except x509.ExtensionNotFound:
-        return ()
-    return tuple(str(name.value) for name in names if isinstance(name, x509.DNSName | x509.IPAddress))
 
 
 def _checked_host(host: str) -> str:

@@ -18,12 +18,13 @@ from backstay.formats.bbolt import Database
 from backstay.formats.data_directory import MEMBER, WAL
 from backstay.formats.hashkv import rule_of
 from backstay.formats.requests import V2Request
+from backstay.formats.wal.logged_requests import logged_requests
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_directory
 from backstay.store.durable.disk import LocalStoreDisk
 from backstay.store.durable.open import mend_directory
 from backstay.store.durable.version_gaps import is_miscounted, last_version_gap
-from backstay.store.durable.wal_replay import bodies, read_segments
+from backstay.store.durable.wal_replay import read_segments
 from backstay.text.values import Revision
 
 DEFAULT_NAME = "default"
@@ -126,7 +127,7 @@ def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
     log_directory = directory / MEMBER / WAL
     snapshots = read_segments(log_directory, from_index=0).usable_snapshots
     log = read_segments(log_directory, from_index=snapshots[-1].index if snapshots else 0)
-    if any(isinstance(body, V2Request) for body in bodies(log.entries)):
+    if any(isinstance(body, V2Request) for body in logged_requests(log.entries)):
         raise errors.EtcdProgramNew(
             f"etcd {program.version} cannot start with `{directory}`",
             where=str(log_directory),

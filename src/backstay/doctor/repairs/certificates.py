@@ -6,7 +6,6 @@ kubeadm, cfssl, easy-rsa, etcdadm and kubespray leave that key beside the certif
 import contextlib
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
-from ipaddress import ip_address
 from pathlib import Path
 
 from cryptography import x509
@@ -17,7 +16,7 @@ from backstay.cluster.certificates import generate
 from backstay.cluster.certificates.generate import Algorithm, Issuer, PrivateKey
 from backstay.cluster.certificates.inspect import CertificatePaths
 from backstay.doctor.repairs.steps import WriteFile
-from backstay.host.discovery.urls import is_address
+from backstay.https.certificate_names import alternative_names, general_name
 
 YEAR = timedelta(days=365)
 AUTHORITY_YEARS = 10
@@ -46,7 +45,7 @@ def sign_again(paths: CertificatePaths, member: str, now: datetime) -> tuple[Wri
         names = _general_names(paths.wanted_names | {member, "localhost", "127.0.0.1"})
     else:
         builder = _copy_extensions(old, _builder(old.subject, key, issuer, now, YEAR))
-        names = [*_alternative_names(old), *_general_names(paths.wanted_names)]
+        names = [*alternative_names(old), *_general_names(paths.wanted_names)]
     if names:
         builder = builder.add_extension(x509.SubjectAlternativeName(dict.fromkeys(names)), critical=False)
     steps.append(_write_step(paths.certificate, builder.sign(issuer.key, hashes.SHA256())))
@@ -90,15 +89,8 @@ def _copy_extensions(old: x509.Certificate, builder: x509.CertificateBuilder) ->
     return builder
 
 
-def _alternative_names(certificate: x509.Certificate) -> list[x509.GeneralName]:
-    try:
-        return list(certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
-    except x509.ExtensionNotFound:
-        return []
-
-
 def _general_names(hosts: Iterable[str]) -> list[x509.GeneralName]:
-    return [x509.IPAddress(ip_address(host)) if is_address(host) else x509.DNSName(host) for host in sorted(hosts)]
+    return [general_name(host) for host in sorted(hosts)]
 
 
 def _write_step(path: Path, certificate: x509.Certificate) -> WriteFile:

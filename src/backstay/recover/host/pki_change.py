@@ -22,8 +22,9 @@ from cryptography.x509.oid import NameOID
 from backstay.backups.companions.paths import SERVICE_ACCOUNT_KEYS, has_cluster_keys
 from backstay.backups.companions.places import keys_of
 from backstay.cluster.certificates import generate
+from backstay.https.certificate_names import alternative_names
 from backstay.recover.host.changed_files import Files
-from backstay.recover.host.relocation import Relocation, alternative_names, reissue
+from backstay.recover.host.relocation import Relocation, reissue
 from backstay.recover.sources.authority import CERTIFICATE, certificates_in
 
 _KEY = re.compile(rb"-----BEGIN [A-Z ]*KEY-----.+?-----END [A-Z ]*KEY-----", re.DOTALL)

@@ -27,6 +27,7 @@ from backstay.host.api_server_readiness import DEFAULT_PORT
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.host.discovery import HostFiles
 from backstay.host.discovery.urls import host_of
+from backstay.https.certificate_names import alternative_names
 from backstay.recover.host.changed_files import Files
 from backstay.recover.host.manifest_flags import control_plane_manifests
 
@@ -198,14 +199,6 @@ def reissue(
         authority = x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier)
         builder = builder.add_extension(authority, critical=False)
     return builder.sign(issuer.key, hashes.SHA256())
-
-
-def alternative_names(certificate: x509.Certificate) -> list[x509.GeneralName]:
-    """Return the subject alternative names of `certificate`."""
-    try:
-        return list(certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
-    except x509.ExtensionNotFound:
-        return []
 
 
 def _adapted(content: bytes, relocation: Relocation) -> bytes:

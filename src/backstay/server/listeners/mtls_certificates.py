@@ -20,6 +20,7 @@ from cryptography.x509.oid import NameOID
 
 from backstay import errors
 from backstay.errors import BackstayError
+from backstay.https.certificate_names import hosts_of
 from backstay.server.calls.contract import Peer
 from backstay.server.listeners.frontend import Unservable
 from backstay.server.listeners.listener import TlsFiles
@@ -145,13 +146,7 @@ def _identify(certificate: bytes) -> tuple[str | None, tuple[str, ...], int, tup
     lifetime = leaf.not_valid_before_utc, leaf.not_valid_after_utc
     names = leaf.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     name = str(names[-1].value) if names else None
-    try:
-        alternatives = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except x509.ExtensionNotFound:
-        return name, (), leaf.serial_number, lifetime
-    hosts = alternatives.get_values_for_type(x509.DNSName)
-    addresses = alternatives.get_values_for_type(x509.IPAddress)
-    return name, (*hosts, *map(str, addresses)), leaf.serial_number, lifetime
+    return name, hosts_of(leaf), leaf.serial_number, lifetime
 
 
 def _look_at(path: Path | None) -> Stamp:

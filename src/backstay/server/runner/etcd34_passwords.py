@@ -18,10 +18,11 @@ from backstay.formats import requests, schema
 from backstay.formats.data_directory import WAL
 from backstay.formats.requests import Request, encode_request
 from backstay.formats.schema import decode_user
+from backstay.formats.wal.logged_requests import logged_requests
 from backstay.store.apply import apply_request
 from backstay.store.apply.permissions import ROOT
 from backstay.store.durable import DurableStore
-from backstay.store.durable.wal_replay import bodies, consistent_index, read_segments
+from backstay.store.durable.wal_replay import consistent_index, read_segments
 from backstay.store.tokens import PasswordHashes
 
 PASSWORD_LENGTH = 60
@@ -42,7 +43,7 @@ def hash_plain_passwords(store: DurableStore, passwords: PasswordHashes) -> None
     if not waiting:
         return
     plain = {}
-    for body in bodies(read_segments(store.member_directory / WAL, consistent_index(store.database)).entries):
+    for body in logged_requests(read_segments(store.member_directory / WAL, consistent_index(store.database)).entries):
         if isinstance(body, requests.UserAdd | requests.UserChangePassword) and body.password:
             plain[body.name] = body.password
     for name in sorted(waiting & plain.keys()):

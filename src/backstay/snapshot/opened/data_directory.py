@@ -11,7 +11,7 @@ contradict the database (`store.foreign_database`).
 """
 
 import contextlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from itertools import chain, takewhile
 from pathlib import Path
 
@@ -23,8 +23,8 @@ from backstay.findings.snapshots import DATABASE_MISSING, LOG_BEYOND_COMMIT, LOG
 from backstay.formats import bbolt, schema, wal
 from backstay.formats.bbolt import Database
 from backstay.formats.raft import EntryType, LogEntry
-from backstay.formats.requests import Message, decode_request
 from backstay.formats.wal import Log, Segment
+from backstay.formats.wal.logged_requests import logged_requests
 from backstay.runtime import file_status
 from backstay.snapshot.opened.mapped_files import MappedFile, source_error
 from backstay.snapshot.opened.store import OpenedStore
@@ -60,7 +60,7 @@ def open_directory(
         tail = foreign = None
         mismatch = _mismatch(log, consistent_index, has_database=file is not None)
         if mismatch is None and log.entries:
-            tail = load_state(database, Interest(_bodies(chain(log.earlier, log.entries))))
+            tail = load_state(database, Interest(logged_requests(chain(log.earlier, log.entries))))
             mismatch = foreign = why_foreign(tail, log)
         if mismatch is None:
             if tail is not None:
@@ -255,15 +255,6 @@ def counts_without_commit(state: StoreState, entry: LogEntry) -> bool:
     last acknowledged entry. Before the first member is known, all entries belong to the creation of the cluster.
     """
     return state.cluster.is_single or (not state.cluster.is_founded and entry.kind is EntryType.CONF_CHANGE)
-
-
-def _bodies(entries: Iterable[LogEntry]) -> Iterator[Message]:
-    for entry in entries:
-        if entry.kind is EntryType.NORMAL and entry.data:
-            with contextlib.suppress(FormatError):  # reported when the entry is applied
-                body = decode_request(entry.data).body
-                if body is not None:
-                    yield body
 
 
 def lost_passwords(state: StoreState) -> list[Finding]:

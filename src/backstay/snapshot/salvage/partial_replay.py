@@ -15,8 +15,9 @@ from backstay.errors import FormatError
 from backstay.formats import bbolt, mvcc, requests, schema
 from backstay.formats.mvcc import Record, RevisionKey
 from backstay.formats.raft import EntryType, LogEntry
-from backstay.formats.requests import CompareResult, CompareTarget, Message, decode_request
+from backstay.formats.requests import CompareResult, CompareTarget, decode_request
 from backstay.formats.wal.damaged_log import LogRemains
+from backstay.formats.wal.logged_requests import logged_requests
 from backstay.snapshot.opened.data_directory import empty_database
 from backstay.snapshot.salvage.pages import Item, Origin
 from backstay.store.apply import apply_entry, apply_request
@@ -67,7 +68,7 @@ def replay_tail(
 
     A missing entry counts as one revision, because nearly all entries are writes.
     """
-    interest = Interest(_bodies(log.entries(start)))
+    interest = Interest(logged_requests(log.entries(start)))
     newest: dict[bytes, Item] = {}
     for item in found:
         if item.user_key in newest or item.lease in interest.leases or interest.holds(item.user_key):
@@ -85,7 +86,7 @@ def replay_tail(
 def expected_revision(log: LogRemains) -> int:
     """The lowest possible revision of the store at the beginning of `log`, computed from the conditions of writes."""
     newest, written = 1, 0
-    for body in _bodies(log.entries(log.first_index)):
+    for body in logged_requests(log.entries(log.first_index)):
         if isinstance(body, requests.Txn):
             expected = (
                 comparison.mod_revision or 0 for comparison in body.compare if comparison.target == CompareTarget.MOD
@@ -142,17 +143,6 @@ def _without_lost(replayed: Replayed, body: requests.Txn) -> requests.Txn:
                 continue
         kept.append(comparison)
     return replace(body, compare=tuple(kept))
-
-
-def _bodies(entries: Iterable[LogEntry]) -> Iterator[Message]:
-    for entry in entries:
-        if entry.kind is EntryType.NORMAL and entry.data:
-            try:
-                body = decode_request(entry.data).body
-            except FormatError:
-                continue  # counted when it is applied
-            if body is not None:
-                yield body
 
 
 def logged_items(replayed: Replayed, compact: Revision) -> Iterator[Item]:

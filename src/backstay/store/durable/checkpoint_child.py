@@ -26,11 +26,11 @@ from backstay.formats.bbolt import Database, layout
 from backstay.formats.data_directory import DATABASE, FILE_MODE, SNAP, WAL
 from backstay.formats.mvcc import Record
 from backstay.formats.raft import LogEntry
+from backstay.formats.wal.logged_requests import logged_requests
 from backstay.store.compaction import surviving
 from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
 from backstay.store.durable.paced_writes import PacedWriter
 from backstay.store.durable.wal_replay import (
-    bodies,
     consistent_index,
     map_written,
     open_base,
@@ -69,7 +69,7 @@ def build_database(member: Path, index: int, target: Path, disk: StoreDisk, *, s
                 where=str(member),
                 why=f"the log ends at entry {log.last_index}",
             )
-        state = load_state(database, Interest(bodies(entries)))
+        state = load_state(database, Interest(logged_requests(entries)))
         if sealing is not None and state.sealing_note is not None:
             sealing.give_up(sealing.unopened(state.sealing_note))
         compacted = NO_COMPACTION if state.finished_compaction is None else state.finished_compaction

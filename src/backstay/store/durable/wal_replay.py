@@ -1,10 +1,9 @@
 """Reads the base and the log of a store on disk, for the store's own process and for the process that builds checkpoints."""
 
-import contextlib
 import errno
 import mmap
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from backstay import errors
@@ -12,7 +11,7 @@ from backstay.errors import FormatError
 from backstay.formats import bbolt, schema, wal
 from backstay.formats.bbolt import Buffer, Database
 from backstay.formats.raft import EntryType, LogEntry
-from backstay.formats.requests import Message, decode_plain_put, decode_request
+from backstay.formats.requests import decode_plain_put
 from backstay.formats.wal import Log, Segment
 from backstay.formats.wal.layout import FRAME_ALIGNMENT, SparseCopy
 from backstay.runtime import native
@@ -130,15 +129,6 @@ def map_written(path: Path) -> Buffer:
                 return mmap.mmap(file.fileno(), size, access=mmap.ACCESS_READ)
             end = start
     return b""
-
-
-def bodies(entries: Iterable[LogEntry]) -> Iterator[Message]:
-    """The requests in `entries`. Entries that cannot be decoded are skipped; `replay` reports them."""
-    for entry in entries:
-        if entry.kind is EntryType.NORMAL and entry.data:
-            with contextlib.suppress(FormatError):
-                if (body := decode_request(entry.data).body) is not None:
-                    yield body
 
 
 def replay(state: StoreState, entries: Iterable[LogEntry], where: Path) -> None:

@@ -30,12 +30,12 @@ from backstay.formats.requests import (
     encode_request,
 )
 from backstay.formats.schema import AlarmType
+from backstay.formats.wal.logged_requests import logged_requests
 from backstay.runtime import native
 from backstay.store.apply import apply_entry
 from backstay.store.durable import open_store
 from backstay.store.durable import wal_replay as replaying
 from backstay.store.durable.wal_replay import (
-    bodies,
     consistent_index,
     copied,
     map_file,
@@ -54,12 +54,14 @@ def test_an_entry_that_cannot_be_applied_is_named(tmp_path: Path) -> None:
         with pytest.raises(BackstayError) as raised:
             replay(empty(), [whole._replace(data=data)], tmp_path)
         assert isinstance(raised.value, errors.LogInvalid) and "7" in raised.value.what + raised.value.why
-    assert list(bodies([whole, whole._replace(data=b""), whole._replace(data=whole.data[:-3])])) == [Put(b"a", b"b")]
+    assert list(logged_requests([whole, whole._replace(data=b""), whole._replace(data=whole.data[:-3])])) == [
+        Put(b"a", b"b")
+    ]
 
 
 def test_a_change_of_the_raft_configuration_is_never_taken_for_a_request(tmp_path: Path) -> None:
     put_like = LogEntry(1, 7, EntryType.CONF_CHANGE, encode_request(Request(Put(b"a", b"b"), 1)))
-    assert list(bodies([put_like])) == []
+    assert list(logged_requests([put_like])) == []
     state = empty()
     with pytest.raises(BackstayError) as raised:
         replay(state, [put_like], tmp_path)

@@ -45,7 +45,8 @@ from backstay.etcd.messages.methods import DEFRAGMENT, MEMBER_LIST, Method
 from backstay.etcd.messages.watch import WatchCompacted
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.resolve.clusters import host_root, reach_and_report
-from backstay.resolve.connection_options import TRUE_WORDS, ConnectionSettings
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.text.go_syntax import TRUE_WORDS
 lazy from backstay.defragment.room import require_room_for_copy
 lazy from backstay.jobs.backup.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
 
