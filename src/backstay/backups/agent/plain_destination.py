@@ -12,21 +12,20 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.destination import CheckResult, CopyState, ExtraBackup, MaintenanceResult, Stored
-from backstay.backups.agent.plain_state import INTACT, plain_breaks, plain_state
+from backstay.backups.agent.plain_state import INTACT, plain_state
 from backstay.backups.assessment.checks import assess
 from backstay.backups.assessment.last_report import save_report
 from backstay.backups.create.settings import BackupSettings
-from backstay.backups.plain.breaks import SavedState, compare_renamed, store_compared
+from backstay.backups.plain.breaks import SavedState, compare_renamed
 from backstay.backups.plain.cleanup import clean
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination, counts_for_schedule, examine, flaw_of_bytes, origin_at
 from backstay.backups.plain.file_names import PREFIX, free_time, parse_name, record_name
-from backstay.backups.plain.gaps import gap_findings
 from backstay.backups.plain.holds import held_file_findings
 from backstay.backups.plain.ledger import PlainLedger
 from backstay.backups.plain.origin import Origin
+from backstay.backups.plain.store import plain_breaks, store_parcel
 from backstay.backups.plain.upload import pack
-from backstay.backups.plain.vanished_backups import vanished_findings
 from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.room.spare_room import require_spare_room_for_file
 from backstay.durable import Disk
@@ -34,7 +33,6 @@ from backstay.durable.nameless_file import NamelessFile
 from backstay.errors.findings import Finding
 from backstay.findings.backups import PLAIN_COPY_BAD
 from backstay.findings.repositories import DELETION_REFUSED
-from backstay.history.breaks import with_evidence
 from backstay.history.holds import warnings_among
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups
@@ -112,7 +110,6 @@ class OpenPlainCopy:
 
     def _store(self, source: ReadCluster, taken: datetime, sealed: NamelessFile, *, is_extra: bool) -> Stored:
         copy = self._copy
-        vanished = vanished_findings(copy.name, self._names, self._last_backups())
         with source.open() as store:
             companions, assessment, assessed = assess(source, store, copy.settings)
         if assessment.is_stale and (same := self._stale_file_at(source.saved.revision)):
@@ -140,25 +137,29 @@ class OpenPlainCopy:
                 endpoint=source.saved.endpoint,
                 counts_elsewhere=copy.settings.counts_elsewhere,
             )
-        broken, uncompared = store_compared(
-            self._destination, parcel, saved, now=taken, retention=copy.retention, disk=copy.disk
+        stored = store_parcel(
+            self._destination,
+            parcel,
+            saved,
+            name=copy.name,
+            files=self._names,
+            now=taken,
+            retention=copy.retention,
+            disk=copy.disk,
         )
         self._arrived = parcel.record.file
         save_report(copy.settings.report_file, assessed, self._arrived)
-        if uncompared is not None:
-            raise uncompared
+        if stored.failure is not None:
+            raise stored.failure
         for former in self._under_former_names():
             compare_renamed(self._destination, former, saved)
-        holdings = examine(self._destination, self._cluster)
-        gaps = gap_findings(holdings, copy.name, self._cluster, self._remembered(), saved.max_key_loss)
-        losses = copy.settings.settle_accepted((*with_evidence(self.breaks(), broken), *gaps))
-        findings = (*losses, *assessed.findings, *vanished)
+        losses = copy.settings.settle_accepted((*self._former_breaks(), *stored.breaks, *stored.gaps))
         return Stored(
             parcel.record.file,
             parcel.record.size,
-            findings=findings,
-            needs_check=bool(vanished),
-            is_break=broken is not None,
+            findings=(*losses, *assessed.findings, *stored.vanished),
+            needs_check=bool(stored.vanished),
+            is_break=stored.is_break,
         )
 
     def _require_spare_room(self, size: int) -> None:

@@ -6,15 +6,12 @@ from datetime import datetime
 from backstay.backups.agent.copy_state import Latest, Losses, build_state
 from backstay.backups.agent.destination import CopyState, Verified
 from backstay.backups.agent.repository_state import is_in_future
-from backstay.backups.plain.destination import Destination, Holdings, uncompared_files
+from backstay.backups.plain.destination import Holdings, uncompared_files
 from backstay.backups.plain.gaps import gap_findings
-from backstay.backups.plain.holds import held_file_findings
-from backstay.backups.plain.ledger import PlainLedger
-from backstay.backups.plain.origin import ANY, Origin
+from backstay.backups.plain.origin import Origin
 from backstay.errors.findings import Finding
 from backstay.formats.assessment import NOT_ASSESSED
-from backstay.history.break_holds import unheld_findings
-from backstay.history.last_backups import LastBackup, LastBackups
+from backstay.history.last_backups import LastBackup
 from backstay.policy.plain_retention import Whose
 
 INTACT = "intact"
@@ -63,9 +60,3 @@ def plain_state(
         left_behind=(),
     )
     return build_state(latest, losses=losses, contents=None, upkeep=None, recent=())
-
-
-def plain_breaks(destination: Destination, name: str, cluster: Origin, host: LastBackups | None) -> list[Finding]:
-    """The breaks of `cluster` about which nobody has decided. Raises the errors of the storage."""
-    unheld = unheld_findings(PlainLedger(destination, ANY), host, name) if host is not None else ()
-    return [*held_file_findings(destination, name, cluster, host), *unheld]

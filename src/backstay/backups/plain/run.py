@@ -8,23 +8,19 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.plain.breaks import SavedState, store_compared
+from backstay.backups.plain.breaks import SavedState
 from backstay.backups.plain.cleanup import Cleanup, clean
 from backstay.backups.plain.compress_encrypt import Sealing
-from backstay.backups.plain.destination import Destination, examine
+from backstay.backups.plain.destination import Destination
 from backstay.backups.plain.file_names import PREFIX, free_time
-from backstay.backups.plain.gaps import gap_findings
-from backstay.backups.plain.holds import held_file_findings
 from backstay.backups.plain.metadata_file import BackupRecord
+from backstay.backups.plain.store import store_parcel
 from backstay.backups.plain.upload import Parcel, pack
-from backstay.backups.plain.vanished_backups import vanished_findings
 from backstay.durable import Disk, remove_leftovers
 from backstay.durable.nameless_file import NamelessFile
 from backstay.errors.findings import Finding
-from backstay.history.breaks import with_evidence
 from backstay.history.fingerprint import fingerprint_of
 from backstay.history.holds import warnings_among
-from backstay.history.last_backups import LastBackups
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.plain_retention import Retention
 from backstay.runtime.clock import Clock
@@ -139,15 +135,13 @@ def _store(
 ) -> Arrival:
     destination = place.destination
     location = destination.store.location
-    host = None
-    if saved.state_directory is not None and parcel.cluster.cluster:
-        host = LastBackups(saved.state_directory, parcel.cluster.cluster, location, disk)
-    vanished = vanished_findings(location, place.names, host)
     try:
-        broken, uncompared = store_compared(
+        stored = store_parcel(
             destination,
             parcel,
             saved,
+            name=location,
+            files=place.names,
             now=clock.now(),
             retention=options.retention,
             disk=disk,
@@ -155,12 +149,11 @@ def _store(
         )
     except errors.BackstayError as problem:
         return Arrival(location, failure=problem)
-    if uncompared is not None:
-        return Arrival(location, cleanup_failure=uncompared)
+    if stored.failure is not None:
+        return Arrival(location, cleanup_failure=stored.failure)
     try:
-        breaks = with_evidence(warnings_among(held_file_findings(destination, location, parcel.cluster)), broken)
-        breaks += gap_findings(examine(destination, parcel.cluster), location, parcel.cluster, (), saved.max_key_loss)
         cleanup = clean(destination, clock.now(), options.retention, parcel.cluster, arrived=parcel.record.file)
     except errors.BackstayError as problem:
         return Arrival(location, cleanup_failure=problem)
-    return Arrival(location, cleanup=cleanup, cleanup_failure=cleanup.failure, breaks=(*breaks, *vanished))
+    findings = (*warnings_among(stored.breaks), *stored.gaps, *stored.vanished)
+    return Arrival(location, cleanup=cleanup, cleanup_failure=cleanup.failure, breaks=findings)

@@ -2,10 +2,11 @@
 
 from dataclasses import replace
 
-from backstay.backups.agent.plain_state import plain_breaks, plain_state
+from backstay.backups.agent.plain_state import plain_state
 from backstay.backups.agent.status import ClusterStatus, judge
 from backstay.backups.plain.destination import Destination, examine
 from backstay.backups.plain.origin import Origin
+from backstay.backups.plain.store import plain_breaks
 from backstay.config.model import Form
 from backstay.durable import LocalDisk
 from backstay.history.last_backups import LastBackups
