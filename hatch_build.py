@@ -5,7 +5,8 @@ The package then says why in `native_absent.txt`, which `backstay.runtime.native
 
 An editable installation gets the files into the source tree, where git ignores them. With `BACKSTAY_NATIVE_CACHE=DIRECTORY`
 several trees share what was compiled: other people's crates, and the library itself where the sources are the same.
-Cargo's own variable `CARGO_BUILD_TARGET` makes the wheel of another machine, and `BACKSTAY_CARGO_OPTIONS` adds options to `cargo build`.
+Cargo's own variable `CARGO_BUILD_TARGET` makes the wheel of another machine.
+`BACKSTAY_CARGO_OPTIONS` adds options to `cargo build`.
 """
 
 import fcntl
