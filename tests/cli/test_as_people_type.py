@@ -77,7 +77,8 @@ def test_the_recovery_kit_opens_backups_as_it_was_pasted(user: UserSession, form
 @pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "cp1252"])
 def test_a_key_in_another_encoding_gets_a_request_for_utf_8(user: UserSession, encoding: str) -> None:
     key = user.root / "operator.key"
-    key.write_text(key.read_text() + "# Z\u00fcrich\n", encoding=encoding)
+    comment = "# Z\u00fcrich\n" if encoding == "cp1252" else ""
+    key.write_text(key.read_text() + comment, encoding=encoding)
     error = user.type("restore", "near", "--to", "restored.db", "--identity", key, status=7)[1]
     assert "save the file as UTF-8" in error
     assert "AGE-SECRET-KEY-1" not in error

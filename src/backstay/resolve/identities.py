@@ -169,11 +169,11 @@ def read_identity(
             why=why,
             next_step=step,
         ) from problem
+    step = f"{SAVE_AS_UTF_8}, or check that it is the right file"
+    if b"\0" in content[:2]:  # UTF-16 without a byte-order mark can be valid UTF-8
+        raise kind("the key file is not UTF-8 text", where=str(path), next_step=step)
     try:
         return content.decode("utf-8-sig")
     except UnicodeDecodeError as problem:
-        raise kind(
-            "the key file is not UTF-8 text",
-            where=f"{path}:{undecodable_line(problem)}",
-            next_step=f"{SAVE_AS_UTF_8}, or check that it is the right file",
-        ) from None
+        where = f"{path}:{undecodable_line(problem)}"
+        raise kind("the key file is not UTF-8 text", where=where, next_step=step) from None

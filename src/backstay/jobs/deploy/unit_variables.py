@@ -7,6 +7,7 @@ then deploy with that of the host, so the first `deploy` has the last word.
 
 import hashlib
 import os
+import re
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -25,6 +26,7 @@ from backstay.runtime.machine import SYSTEM_STATE
 from backstay.telemetry import Reporter
 from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
+_TRAILING_COMMENT = re.compile(r"""\s*\w+=(?:[^"'#]*|"(?:[^"\\]|\\.)*"\s*|'[^']*'\s*)\s#""")
 _LOGINS = ("BACKSTAY_PASSWORD", "BACKSTAY_SMTP_USER", "BACKSTAY_SMTP_PASSWORD")
 _MODE = 0o600
 
@@ -161,4 +163,16 @@ def _check_variables(file: Path) -> None:
                 "systemd ignores lines that begin with `export`, so the backups would lack this variable",
                 where=f"{file}:{number}",
                 next_step="remove the word `export`: the line may contain only NAME=value",
+            )
+        if "\0" in line:
+            raise errors.Usage(
+                "systemd cannot read a zero byte, as in a UTF-16 file",
+                where=f"{file}:{number}",
+                next_step=f"{SAVE_AS_UTF_8} without a byte-order mark (BOM)",
+            )
+        if _TRAILING_COMMENT.match(line):
+            raise errors.Usage(
+                "systemd treats a comment after a value as part of the value",
+                where=f"{file}:{number}",
+                next_step="move the comment to its own line; if `#` belongs to the value, put the value in quotes",
             )
