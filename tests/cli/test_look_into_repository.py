@@ -72,13 +72,12 @@ def test_selecting_a_backup_is_refused_if_the_source_is_not_a_repository(cli: Re
 def test_a_remote_repository_is_read_once_and_kept_encrypted(
     cli: RepositoryCli, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from backstay import blobs
     from backstay.blobs.local import LocalStore
     from backstay.runtime.clock import SystemClock
     from tests.support.services.metered_store import MeteredStore
 
     metered = MeteredStore(LocalStore(cli.place), SystemClock())
-    monkeypatch.setattr(blobs, "open_store", lambda where, environment: metered)
+    monkeypatch.setattr("backstay.resolve.repositories.open_store", lambda where, environment: metered)
     cache, kept = cli.directory / "cache", []
     for option in (cache, cache, "none"):
         before = metered.usage()["get"].calls

@@ -14,7 +14,6 @@ import pytest
 
 from backstay.blobs import object_store
 from backstay.blobs.sftp import connection as sftp
-from backstay.blobs.wrappers import retry
 from backstay.blobs.wrappers.retry import RetryPolicy
 from tests.support.backups.sample_repository import Cluster, small_history
 from tests.support.commands.repository_cli import RepositoryCli
@@ -92,7 +91,7 @@ class StorageCli(RepositoryCli):
 def hand(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], storage: Storage, monkeypatch: pytest.MonkeyPatch
 ) -> StorageCli:
-    monkeypatch.setattr(retry, "RetryPolicy", lambda: QUICK)
+    monkeypatch.setattr("backstay.resolve.repositories.RetryPolicy", lambda: QUICK)
     return StorageCli(tmp_path, capsys, storage)
 
 
@@ -188,7 +187,7 @@ def test_every_storage_fault_gives_a_clear_error_and_loses_nothing(
 def test_a_server_that_ignores_conditional_writes_gets_no_repository(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(retry, "RetryPolicy", lambda: QUICK)
+    monkeypatch.setattr("backstay.resolve.repositories.RetryPolicy", lambda: QUICK)
     cli = RepositoryCli(tmp_path, capsys)
     with RcloneServer(peers.tool("rclone"), tmp_path) as server:
         made = ("init", server.location("repository"), "--new-identity", cli.key, "--recovery-kit", cli.kit)

@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from backstay.backups.deploy.environment import environment_file
-from backstay.blobs.wrappers import retry
 from backstay.cli.app import run
 from tests.support.harness import peers
 from tests.support.hosts.kubelet import ControlPlane
@@ -118,5 +117,5 @@ def test_a_key_in_the_shell_replaces_the_saved_one(host: Host) -> None:
 def test_a_command_says_that_the_server_is_down(
     stopped: Host, line: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(retry, "RetryingStore", lambda store, *_: store)
+    monkeypatch.setattr("backstay.resolve.repositories.RetryingStore", lambda store, *_: store)
     assert_not_read(*stopped.type(line, tmp_path), "nothing listens|connection refused")

@@ -92,7 +92,11 @@ class BackstayError(Exception):
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Copy and pickle without calling `__init__`, whose parameters differ between the subclasses."""
-        return BackstayError.__new__, (type(self), *self.args), vars(self)
+        return _blank, (type(self),), {"args": self.args, **vars(self)}
+
+
+def _blank(declared: type[BackstayError]) -> BackstayError:
+    return declared.__new__(declared)
 
 
 _classes: dict[str, type[BackstayError]] = {}

@@ -215,7 +215,7 @@ def test_the_command_for_a_missing_package_fits_the_installation(
     (tmp_path / place / receipt).touch()
     monkeypatch.setattr("sys.prefix", str(tmp_path / place))
     monkeypatch.setitem(sys.modules, "backstay.blobs.sftp.connection", None)
-    monkeypatch.setattr("importlib.util.find_spec", lambda name: None if receipt == "without-pip" else object())
+    monkeypatch.setattr("backstay.blobs.hints.find_spec", lambda name: None if receipt == "without-pip" else object())
     with pytest.raises(errors.BackstayError) as raised:
         open_store("sftp://nas.invalid/etcd", {})
     assert isinstance(raised.value, errors.StorageDriverMissing)

@@ -1,6 +1,7 @@
 """Families of options: each command's body gets the object that its family makes, and says so itself."""
 
 import inspect
+from annotationlib import Format
 from typing import Any
 
 import pytest
@@ -16,14 +17,18 @@ def rows() -> list[CommandRow]:
 
 
 def annotation(make: Any) -> str:
-    return make.__name__ if inspect.isclass(make) else str(inspect.signature(make).return_annotation)
+    return (
+        make.__name__
+        if inspect.isclass(make)
+        else inspect.signature(make, annotation_format=Format.STRING).return_annotation
+    )
 
 
 @pytest.mark.parametrize("row", rows(), ids=lambda row: row.path)
 def test_a_body_declares_the_objects_that_it_gets(row: CommandRow) -> None:
     body = load(row).callback
     assert body is not None
-    declared = inspect.signature(body).parameters
+    declared = inspect.signature(body, annotation_format=Format.STRING).parameters
     for name, make in families_of(body):
         if name in declared and annotation(make) != "Choice":  # a format of the output, which the decorator chooses
             assert str(declared[name].annotation).removesuffix(" | None") == annotation(make).removesuffix(" | None")

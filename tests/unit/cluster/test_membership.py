@@ -53,7 +53,7 @@ def test_a_learner_that_somebody_has_removed_is_not_waited_for() -> None:
 
     client: Any = SimpleNamespace(cluster=SimpleNamespace(members=members))
     clock: Any = Clock()
-    membership = Membership(client, clock, "here", errors.MembershipStuck.kind)
+    membership = Membership(client, clock, "here", errors.MembershipStuck)
     with pytest.raises(BackstayError) as refused:
         membership.promote(("https://10.0.0.2:2380",), "cp2")
     assert isinstance(refused.value, errors.MembershipStuck)

@@ -42,7 +42,7 @@ def test_an_etcd_without_an_installation_has_its_own_backups_and_no_others(
     monkeypatch.setattr(LocalHost, "processes", lambda _: (process,) * (way == "process" or bool(second)))
     monkeypatch.setattr("backstay.runtime.machine.default_endpoint", lambda: "127.0.0.1:2379")
     monkeypatch.setattr(doctor_search, "reach", partial(reach, listens=lambda _: way == "usual address"))
-    monkeypatch.setattr("backstay.host.discovery.listen_addresses.addresses_with_server", lambda _: [])
+    monkeypatch.setattr("backstay.resolve.clusters.addresses_with_server", lambda _: [])
     monkeypatch.chdir(tmp_path)
     clusters = (configure_cluster(tmp_path / f"of-{each}", second.get(each) or url(each)) for each in ports)
     (tmp_path / "backstay.toml").write_text(f'state_dir = "{tmp_path}/state"' + "".join(clusters))

@@ -217,7 +217,6 @@ def test_the_plugin_imports_nothing_before_it_is_used() -> None:
     loaded = said.stdout.split()
     assert not {"grpc", "asyncio", "cryptography", "google.protobuf"} & set(loaded)
     assert [each for each in loaded if each.startswith("backstay.")] == [
-        "backstay.runtime",
         "backstay.testing",
         "backstay.testing.pytest_plugin",
     ]
