@@ -9,7 +9,6 @@ from dataclasses import dataclass, field
 from enum import Enum
 from itertools import pairwise
 from pathlib import Path, PurePath
-from types import MappingProxyType
 from typing import NamedTuple, Protocol
 
 from backstay.errors.unknown import Maybe
@@ -44,7 +43,7 @@ class Process:
     started_seconds_ago: float | None = None
     is_workload: bool = False
     is_stopped: bool = False
-    variables: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}), repr=False, hash=False)
+    variables: Mapping[str, str] = field(default=frozendict(), repr=False, hash=False)
     unit: str = ""
     static_pod: str = ""
     working_directory: str = ""

@@ -8,7 +8,6 @@ Other modules measure whether the promise is kept.
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, timedelta, tzinfo
-from types import MappingProxyType
 
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import DAY, DEFAULT, Count, Policy, Rule
@@ -124,7 +123,7 @@ def _tier(name: str, *, every: str, keep: str, rto: str, rpo: str) -> Tier:
     return Tier(name, Period.parse(every), Period.parse(keep), Period.parse(rto), Period.parse(rpo))
 
 
-BUILT_IN: Mapping[str, Tier] = MappingProxyType(
+BUILT_IN: Mapping[str, Tier] = frozendict(
     {
         tier.name: tier
         for tier in (

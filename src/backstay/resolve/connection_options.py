@@ -7,7 +7,6 @@ ignored, and an empty variable counts as unset.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from types import MappingProxyType
 
 from backstay import errors
 from backstay.text.go_syntax import FALSE_WORDS, TRUE_WORDS
@@ -39,7 +38,7 @@ class ConnectionSettings:
     discovery_srv: str | None = None
     discovery_srv_name: str | None = None
     insecure_discovery: bool | None = None
-    origins: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
+    origins: Mapping[str, str] = frozendict()
     remarks: tuple[str, ...] = ()
     """Sentences about settings that were given but have no effect."""
 
@@ -89,7 +88,7 @@ def resolve(flags: Flags, environment: Mapping[str, str]) -> ConnectionSettings:
         discovery_srv=_text(given.get("discovery_srv")),
         discovery_srv_name=_text(given.get("discovery_srv_name")),
         insecure_discovery=_truth(given.get("insecure_discovery")),
-        origins=MappingProxyType({_field(name): value.origin for name, value in given.items()}),
+        origins=frozendict({_field(name): value.origin for name, value in given.items()}),
         remarks=remarks,
     )
 

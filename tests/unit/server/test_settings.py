@@ -1,7 +1,6 @@
 """A server's settings: etcd's flags, variables and file read as etcd reads them, and nothing unsupported taken silently."""
 
 from pathlib import Path
-from types import MappingProxyType
 
 import pytest
 
@@ -22,7 +21,7 @@ from backstay.server.settings import (
     resolve,
 )
 
-NOTHING = MappingProxyType[str, str]({})
+NOTHING = frozendict[str, str]()
 
 
 def settings(**flags: str) -> ServerSettings:

@@ -5,10 +5,9 @@ that was searched, so this process can open them.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
-from types import MappingProxyType
 
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding
@@ -84,8 +83,8 @@ class Installation:
     manifest: Path | None = None
     image: str = ""
     version: str = ""
-    flags: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
-    paths: Mapping[str, Path] = field(default_factory=lambda: MappingProxyType({}))
+    flags: Mapping[str, str] = frozendict()
+    paths: Mapping[str, Path] = frozendict()
     problem: BackstayError | None = None
     unit: str = ""
     told_in: Path | None = None

@@ -6,7 +6,6 @@ If etcd only warns about a setting, the result has a notice with etcd's text. Tw
 
 from collections.abc import Mapping
 from pathlib import Path
-from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from backstay import errors
@@ -239,7 +238,7 @@ def _auth(texts: Texts, notices: list[Notice]) -> dict[str, Any]:
         cost = default
     return {
         "auth_token": kind or "simple",
-        "auth_token_options": MappingProxyType(options),
+        "auth_token_options": frozendict(options),
         "auth_token_seconds": texts.number("auth-token-ttl") or int(FLAGS["auth-token-ttl"].default),
         "bcrypt_cost": cost,
     }

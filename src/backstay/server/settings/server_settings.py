@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
-from types import MappingProxyType
 
 from backstay.server.calls.options import CallOptions
 from backstay.store.limits import ELECTION_TIMEOUT, MAX_OPERATIONS, PROGRESS_INTERVAL, SNAPSHOT_COUNT
@@ -106,7 +105,7 @@ class ServerSettings:
     auto_compaction: AutoCompaction | None = None
     auth_token: str = "simple"
     """`simple`, or `jwt`, whose options are in `auth_token_options`."""
-    auth_token_options: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
+    auth_token_options: Mapping[str, str] = frozendict()
     auth_token_seconds: int = 300
     bcrypt_cost: int = 10
     serves_gateway: bool = True
