@@ -8,9 +8,9 @@ from typing import Any
 import click
 import pytest
 
+from backstay.cli.advice_context import READING_ONE_COPY, without_repository
 from backstay.cli.app import build_root, run
 from backstay.cli.grammar import CompletedArgument
-from backstay.cli.implied_repository import READING_ONE_COPY, without_repository
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
 

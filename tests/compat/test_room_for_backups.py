@@ -12,8 +12,7 @@ from backstay import errors
 from backstay.backups.archive.follower import FollowerStatus
 from backstay.backups.archive.service import ArchiveJob, keep_archive
 from backstay.backups.create.settings import BackupSettings
-from backstay.backups.room.neighbours import backup_folders_near
-from backstay.backups.room.spare_room import require_spare_room_for_file
+from backstay.backups.room.spare_room import backup_folders_near, require_spare_room_for_file
 from backstay.etcd import Client, ConnectionOptions
 from backstay.policy.plain_retention import Retention
 from backstay.policy.retention.policy import DAY

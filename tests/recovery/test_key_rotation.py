@@ -10,8 +10,8 @@ import trustme
 
 from backstay import errors
 from backstay.backups.companions.collect import collect
-from backstay.backups.plain.companion_archive import pack_companions
 from backstay.backups.plain.file_names import companions_name
+from backstay.backups.plain.upload import pack_companions
 from backstay.crypto.recipients import read_recipients
 from backstay.kube.encryption import read_configuration
 from backstay.kube.encryption.key_list import keys_of

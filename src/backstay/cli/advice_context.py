@@ -11,18 +11,31 @@ lazy import shutil
 
 import click
 
-from backstay.cli.implied_repository import without_repository
+from backstay import errors
 from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import TYPED
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import Shell, Subjects, known, typed_in
 from backstay.runtime import machine
 from backstay.runtime.sudo_path import SUDO_PATH, programs_hidden_from_sudo
+lazy from backstay.cli.options.backup_arguments import is_type
+lazy from backstay.resolve.default_repository import configured_repositories, default_repository, name_as_source
 
 _READ = ("source", "file", "damaged")
 """The parameters that name a snapshot or a data directory. A command reads the first of them that it has."""
 _INTERACTIVE = re.compile(r"\S*/(\w*sh|su)( -\S*| \w+)*")
 """SUDO_COMMAND in the shell of `sudo -i` or `sudo su -`, where the person already is that user."""
+_BEFORE_TYPE = frozenset(
+    ("kube dump", "kube export", "kube get", "kube history", "kube restore", "kube search", "kube trace")
+)
+READING_ONE_COPY = _BEFORE_TYPE | {
+    "check", "drill", "keys", "kit", "kube audit", "kube counts", "kube lost", "kube shell", "kube top", "kube tree",
+    "recipient list", "recipient test", "restore", "restore-keys", "retention plan", "show", "verify",
+}  # fmt: skip
+"""Without a repository, these commands read the first one. Those of `recipient` then include the others, which does no harm."""
+USING_ALL_COPIES = frozenset(("backup", "hold list", "list"))
+
+_NAME_FIRST = re.compile(r" (?P<name>[a-z][\w-]*)(?P<rest>| (?P<next>\S+).*)")
 
 
 def keeping_options(ctx: click.Context) -> AbstractContextManager[None]:
@@ -82,3 +95,31 @@ def naming_subjects(ctx: click.Context) -> AbstractContextManager[None]:
 
 def _typed(values: dict[str, Any], name: str) -> str:
     return str(values.get(name) or "")
+
+
+def without_repository(environment: Mapping[str, str], config: str, command: str, arguments: str) -> str:
+    """Return the `arguments` of a suggested `command`, omitting the repository if backstay.toml implies the same one."""
+    if command not in READING_ONE_COPY | USING_ALL_COPIES:
+        return arguments
+    found = _NAME_FIRST.fullmatch(arguments.removeprefix(" --from") if command == "kube lost" else arguments)
+    if found is None or not _is_implied(found["name"], command, config, environment):
+        return arguments
+    if found["next"] and not _may_come_first(found["next"], command):
+        return arguments
+    return found["rest"]
+
+
+def _is_implied(name: str, command: str, config: str, environment: Mapping[str, str]) -> bool:
+    try:
+        repositories = configured_repositories(config, environment)
+        default = default_repository(repositories, "") if repositories else None
+        if default is None or name_as_source(default) != name:
+            return False
+    except errors.BackstayError, OSError:
+        return False
+    return command in READING_ONE_COPY or len(default.configuration.repositories) == 1
+
+
+def _may_come_first(word: str, command: str) -> bool:
+    """Whether `command` would not take `word` for the repository."""
+    return word.startswith("-") or (command in _BEFORE_TYPE and is_type(word) and not os.path.lexists(word))

@@ -7,9 +7,8 @@ from typing import Any
 
 import pytest
 
-from backstay.console.myers_diff import common_lines
 from backstay.console.object_versions import field_of
-from backstay.console.text_diff import side_by_side
+from backstay.console.text_diff import common_lines, side_by_side
 from tests.support.backups.sample_repository import Cluster
 from tests.support.console.console_pages import follow, text_of
 from tests.support.console.console_server import ConsoleClient, served, site_of

@@ -2,7 +2,7 @@
 
 import pytest
 
-from backstay.remote.statefulset.start_script import login_notices
+from backstay.remote.statefulset.driver import login_notices
 
 
 @pytest.mark.parametrize(

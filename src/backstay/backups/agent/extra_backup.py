@@ -10,14 +10,13 @@ The journal of runs learns nothing of this, so no scheduled backup moves.
 """
 
 import logging
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 
 from backstay import errors
-from backstay.backups.agent.archived_states import find_archived
 from backstay.backups.agent.deletion_claims import claim_extra_backup, claim_notices
 from backstay.backups.agent.destination import ExtraBackup, Stored
 from backstay.backups.agent.objectives import Promised
@@ -28,6 +27,13 @@ from backstay.backups.deletions.log import MANY_KEYS, Deletion, SavedState, as_t
 from backstay.backups.deletions.look import DeletionWatch
 from backstay.policy.deletions import is_within_allowance, of_last_day
 from backstay.policy.retention.policy import DAY, EXTRA_KEPT
+from backstay.repository import object_names
+from backstay.repository.archive.chains import checked_batch
+from backstay.repository.archive.reader import ArchiveReader
+from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.turns import ArchivedRange, TurnNotes
+from backstay.repository.repository import Repository
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import Workers, outcome
 from backstay.telemetry.log import describe_failure
@@ -264,3 +270,42 @@ def _outcome_of(name: str, result: object) -> CopyOutcome:
         return CopyOutcome(name, stored=result)
     assert isinstance(result, errors.BackstayError)
     return CopyOutcome(name, failure=result)
+
+
+def find_archived(copy: RepositoryCopy, revisions: Collection[int], now: datetime) -> list[ArchivedRange]:
+    """The parts of the archive that have the change after one of `revisions`. Raises the errors of the storage.
+
+    Only the host that stored a batch can decrypt its revisions, so that host publishes them to the others in a claim.
+    """
+    with copy.opened() as repository:
+        repository.documents = copy.documents
+        state = copy.state_of(repository)
+        state.lend_epochs(repository)
+        lineage = state.lineage(copy.cluster)
+        points = [one for one in read_catalogue(repository).points if one.lineage == lineage and not one.is_state_only]
+        readable = _readable_ranges(repository, points, min(revisions))
+        own = [archived for archived in readable if any(map(archived.has_change_after, revisions))]
+        if len(repository.trust.writers) < 2:
+            return own
+        notes = TurnNotes(repository, copy.cluster)
+        for archived in own:
+            notes.claim_archived(archived, now, state.signing_key())
+        notes.prune_notices(now)
+        kept = {point.id for point in points}
+        return own + [archived for archived in notes.read_archived(lineage, revisions) if archived.backup in kept]
+
+
+def _readable_ranges(repository: Repository, points: Sequence[Manifest], oldest: int) -> Iterator[ArchivedRange]:
+    """Newest first, down to the revision `oldest`. Only the last batch of each is read: the names show whether one is missing."""
+    archive = ArchiveReader(repository, points)
+    for point in reversed(points):
+        index = archive.index(point.lineage)
+        if not (last := index.last_of(point)) or (facts := readable_facts(repository, point)) is None:
+            continue
+        names = (object_names.parse_batch(blob.name) for blob in index.following(point, point.time))
+        numbers = {name.number for name in names if name is not None}
+        batch = checked_batch(repository, point, last[0])
+        if len(numbers) == max(numbers) and not isinstance(batch, errors.BackstayError):
+            yield ArchivedRange(point.id, facts.revision, batch.notes.end)
+        if facts.revision <= oldest:
+            return

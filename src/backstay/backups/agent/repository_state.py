@@ -9,7 +9,6 @@ from itertools import takewhile
 
 from backstay import errors
 from backstay.backups.agent.copy_state import Contents, Latest, Losses, Upkeep, build_state
-from backstay.backups.agent.corrupt_backups import corrupt_points
 from backstay.backups.agent.destination import CopyState, Verified
 from backstay.backups.agent.objectives import report_lifetime
 from backstay.errors.findings import Finding
@@ -19,8 +18,8 @@ from backstay.history.retained import gap_findings, left_behind, points_before_g
 from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.catalogue import BROKEN, Catalogue, is_authorized, listed_manifests, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest
-from backstay.repository.notes.verification_results import Fact, PointFact, rank, unresolved_failures
-from backstay.repository.points.damage import damaged_points
+from backstay.repository.notes.verification_results import DRILLED, Fact, PointFact, rank, unresolved_failures
+from backstay.repository.points.damage import damaged_points, lost_points
 from backstay.repository.points.extra_backups import extra_backups, tagged_as_extra
 from backstay.repository.record.entries import Entry
 from backstay.repository.record.segments import read_recent
@@ -234,3 +233,30 @@ def _back_to_head(
         elif is_authorized(repository, manifest) and not manifest.assessment.is_stale:
             yield manifest
             return
+
+
+def corrupt_points(repository: Repository, points: Sequence[Manifest], facts: Sequence[Fact]) -> frozenset[str]:
+    """Return the IDs of those `points` that have a corrupt file or have failed verification. Raises the errors of the storage.
+
+    Such backups stay listed, but count neither for the schedule nor for the RPO.
+    """
+    damaged = {point.id for point in damaged_points(repository, points)} | lost_points(repository, points)
+    return frozenset(damaged | failed_verification(facts)) & {point.id for point in points}
+
+
+def failed_verification(facts: Sequence[Fact]) -> set[str]:
+    """Return the IDs of the backups whose data has failed a verification or a drill, and has not passed that check since.
+
+    A drill counts if the restore failed, or if etcd started and served different data. If etcd did not start, the etcd binary or
+    the host may be at fault.
+    """
+    failed_level: dict[str, int] = {}
+    for fact in facts:
+        has_started_etcd = len(fact.points) == 1 and len(fact.engine.split(", ")) > 1
+        for point in fact.points:
+            is_failed_drill = point.wanted == DRILLED and point.level != DRILLED
+            if is_failed_drill and (has_started_etcd or rank(point.level) < rank(str(Level.REBUILT))):
+                failed_level[point.point] = rank(point.level)
+            elif point.point in failed_level and rank(point.level) > failed_level[point.point]:
+                del failed_level[point.point]
+    return {*unresolved_failures(facts), *failed_level}

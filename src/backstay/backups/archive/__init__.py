@@ -5,7 +5,7 @@ follower       the follower: it decides when to write a batch, and when to make 
 member_reader  reads the changes from one member: `watch` has the records, `revision_times` their times, `continuity` the proof
 batch_writer   writes these changes as batches
 spool          keeps the batches on this host
-uploader       copies the batches and their `key_slots` to the repository, and replaces those that the storage loses
+uploader       copies the batches and their key slots to the repository, and replaces those that the storage loses
 other_hosts    finds the batches of another host, to which a timer leaves the archive
 root_backup    the last backup of this host, which the batches continue
 daily_backup   makes a backup if nobody else has made one for a day

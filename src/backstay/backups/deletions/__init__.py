@@ -2,7 +2,6 @@
 
 changes      what etcd has changed since the last look
 inventory    the namespaces and definitions that exist, and which of them have gone
-falls        where a mass deletion has begun
 contents     the objects that one of them had, and which of these are still missing
 log          the record of each deletion, with its last saved state
 look         one look at etcd, which brings the log up to date

@@ -12,7 +12,6 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.deletions.changes import Change, Changes
 from backstay.backups.deletions.contents import contents_in, contents_in_etcd, still_missing
-from backstay.backups.deletions.falls import continue_fall, has_ended
 from backstay.backups.deletions.inventory import (
     LONG_AGO,
     Inventory,
@@ -29,8 +28,9 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.etcd.client import Client
 from backstay.formats.deletion_timestamp import deletion_time, field_managers, is_terminating
 from backstay.formats.mvcc import Record
-from backstay.history.fingerprint import KeyTable, key_hash
+from backstay.history.fingerprint import KeyTable, is_counted, key_hash
 from backstay.history.last_backups import LastBackup, all_last_backups, last_regular
+from backstay.policy.key_loss import PAUSE_SECONDS
 from backstay.policy.retention.policy import EXTRA_KEPT
 from backstay.repository.records import StoredRecord
 from backstay.text.typed_json import from_json, to_json
@@ -295,3 +295,24 @@ def _read[Content](file: Path, decode: Callable[[bytes], Content]) -> Content | 
     except (OSError, ValueError, TypeError, LookupError, AttributeError) as problem:
         _log.info("%s cannot be used: %s", file, problem)
         return None
+
+
+def continue_fall(fall: Fall, changes: Iterable[Change], now: float) -> Iterable[tuple[int, Fall]]:
+    """The fall after each of the `changes` that creates or deletes a key of users, with the revision of that change.
+
+    A fall is a drop in the number of keys, which may be the start of a mass deletion. A change does not show who owned a
+    deleted key, so a fall only triggers a backup, whose keys `history.key_loss` then counts.
+    """
+    for change in changes:
+        if change.version > 1 or not is_counted(change.key, 0):
+            continue
+        if change.version == 1:
+            fall = replace(fall, keys=max(0, fall.keys - 1))
+        else:
+            fall = Fall(revision=fall.revision if fall.keys else change.revision - 1, keys=fall.keys + 1, time=now)
+        yield change.revision, fall
+
+
+def has_ended(before: Fall, after: Fall, now: float) -> bool:
+    """Whether a fall is over, because a look after a pause has found no further one."""
+    return not after.keys or (after.keys <= before.keys and now - before.time > PAUSE_SECONDS)

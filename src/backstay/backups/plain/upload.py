@@ -5,6 +5,8 @@ If a place is full, old backups are removed there before a second attempt. Calle
 """
 
 import hashlib
+import io
+import tarfile
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -12,17 +14,17 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.plain.cleanup import clean
-from backstay.backups.plain.companion_archive import pack_companions
 from backstay.backups.plain.compress_encrypt import Sealing, digest_of, seal
 from backstay.backups.plain.destination import Destination, deliver
 from backstay.backups.plain.file_names import companions_name, make_name
 from backstay.backups.plain.metadata_file import BackupRecord, CompanionsRecord, encode_record
 from backstay.backups.plain.origin import Origin
 from backstay.blobs import file_content
+from backstay.crypto.recipients import Recipients
 from backstay.durable.nameless_file import NamelessFile
 from backstay.formats.assessment import Answer, Assessment
 from backstay.policy.plain_retention import Retention
-from backstay.repository.points.companions import CompanionSet
+from backstay.repository.points.companions import CompanionSet, companion_recipients
 from backstay.snapshot.save import SaveReport
 from backstay.telemetry import Progress
 from backstay.text.values import hex_id
@@ -100,3 +102,24 @@ def bring(
         if not clean(destination, now, retention, parcel.cluster).removed:
             raise
         send()
+
+
+def pack_companions(companions: CompanionSet, recipients: Recipients, time: datetime) -> tuple[str, bytes]:
+    """Pack the control-plane files as an encrypted tar file, which `age -d | tar -x -C /` restores.
+
+    Returns the suffix of the encryption and the file. If these files have their own recipients, only those can read it.
+    """
+    plain = io.BytesIO()
+    with tarfile.open(fileobj=plain, mode="w") as archive:
+        for file in companions.files:
+            listed, member = file.listed, tarfile.TarInfo(file.listed.path.lstrip("/"))
+            member.size, member.mode, member.mtime = len(file.content), listed.mode, int(time.timestamp())
+            member.uid, member.gid, member.uname, member.gname = listed.uid, listed.gid, listed.owner, listed.group
+            if listed.link:
+                member.type, member.linkname = tarfile.SYMTYPE, listed.link
+            archive.addfile(member, io.BytesIO(file.content))
+    plain.seek(0)
+    recipients = companion_recipients(companions.recipients) or recipients
+    encrypted = io.BytesIO()
+    recipients.encrypt(plain, encrypted)
+    return recipients.suffix, encrypted.getvalue()

@@ -8,12 +8,13 @@ import os
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from itertools import islice
 from pathlib import Path
 
 from backstay.backups.plain.file_names import PREFIX, parse_name
-from backstay.backups.room.neighbours import backup_folders_near
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import require_room
+from backstay.durable.mounts import mounted_devices
 from backstay.durable.room import SCRATCH_PER_BYTE
 from backstay.policy.backup_room import days_kept, room_for_backups, room_for_plain_backups
 from backstay.policy.plain_retention import Retention
@@ -27,6 +28,11 @@ _STILL_SCHEDULED = timedelta(days=8)
 """Another cluster counts if it has stored a backup so recently. A weekly schedule does."""
 
 File = tuple[datetime, int]
+_LEVELS = 2
+"""The search goes so many folders up, and from each as many down: `nas/cluster/repository`."""
+_MOST_FOLDERS = 200
+_MOST_NAMES = 500
+"""Of each folder. A disk may have anything else, and a run looks every two minutes."""
 
 
 def require_spare_room(
@@ -110,3 +116,43 @@ def _entries(folder: Path) -> list[Path]:
         return list(folder.iterdir())
     except OSError:
         return []
+
+
+def backup_folders_near(directory: Path, configured: Iterable[str]) -> list[Path]:
+    """Return `directory` and the nearby or `configured` repositories and plain backup directories on the same disk.
+
+    The search is needed because other hosts may write to a share. It does not access other file systems, because a dead share
+    would not respond.
+    """
+    devices = mounted_devices()
+
+    def device_of(path: Path) -> int | None:
+        return next((devices[str(above)] for above in (path, *path.parents) if str(above) in devices), None)
+
+    real = Path(os.path.realpath(directory))
+    device = device_of(real)
+    paths = (Path(os.path.normpath(location.removeprefix("file://"))) for location in configured)
+    waiting = [(path, 0) for path in paths if path.is_absolute() and device_of(path) == device and not _has_link(path)]
+    waiting += [(above, _LEVELS) for above in real.parents[:_LEVELS]]
+    found = {real: directory}
+    for folder, levels in islice(waiting, _MOST_FOLDERS):  # the list grows meanwhile
+        if folder in found or device_of(folder) != device:
+            continue
+        names = dict(_names_in(folder))
+        if object_names.DESCRIPTION in names or any(name.startswith(PREFIX) for name in names):
+            found[folder] = folder
+        if levels and object_names.DESCRIPTION not in names:
+            waiting += [(folder / name, levels - 1) for name, is_folder in names.items() if is_folder]
+    return list(found.values())
+
+
+def _has_link(path: Path) -> bool:
+    """A link may lead to another file system, so the search begins at the root, and ends at the first one."""
+    return any(os.path.islink(part) for part in (*reversed(path.parents), path))
+
+
+def _names_in(folder: Path) -> Iterator[tuple[str, bool]]:
+    """Each name, and whether it is a folder. Links are not followed."""
+    with suppress(OSError), os.scandir(folder) as entries:
+        for entry in islice(entries, _MOST_NAMES):
+            yield entry.name, entry.is_dir(follow_symlinks=False)

@@ -4,10 +4,12 @@
 """
 
 import contextlib
+import os
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 
@@ -31,29 +33,39 @@ from backstay.backups.archive.status_files import present_problems
 from backstay.backups.assessment.checks import changed_keys, lacking_files
 from backstay.backups.assessment.last_report import read_reports
 from backstay.backups.companions.paths import ENCRYPTION
+from backstay.backups.deploy.deployment import deployment_name
+from backstay.backups.deploy.systemd_install import UNITS
 from backstay.config.model import Cluster
 from backstay.config.objectives import Copy, promise_of
 from backstay.config.parser import load
 from backstay.durable import LocalDisk
-from backstay.errors.findings import Finding
+from backstay.durable.state_directory import CLUSTER_JOURNALS, RECOVERY_JOURNALS
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import current_shell, typed_in, with_known_values
+from backstay.errors.suggest import in_a_row
 from backstay.findings.backup_contents import KEYS_CHANGED
 from backstay.findings.backups import RUN_KILLED, TIMER_REMOVED
 from backstay.jobs.backup.deletions import deletion_summary
 from backstay.jobs.backup.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.jobs.status.keys_on_host import keys_on_host
-from backstay.jobs.status.rebuilt_host import unstarted_backups
-from backstay.jobs.status.saved_pki import lockout_findings
 from backstay.jobs.status.timer import has_timer, timer_note
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.resolve.saved_states import naming_last_states
+from backstay.runtime import file_status
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.snapshot.hash_history import read_differences
 from backstay.telemetry import Reporter
+lazy from backstay.findings.doctor_host import PKI_NOT_RESTORED
+lazy from backstay.host import LocalHost
+lazy from backstay.jobs.recovery.backup_setup import has_all_keys, lacks_all_keys, mount_first, setup_commands
+lazy from backstay.recover import journal_lines
+lazy from backstay.recover.host.saved_pki import awaited_pki
+lazy from backstay.recover.states import NEW_HOST_STEP, State, state_of
 
 ASKING_SECONDS = 60.0
+_JOURNALS = "var/lib/backstay/recover"
 
 
 def configured_statuses(
@@ -249,3 +261,48 @@ def copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_pr
         state=answer,
         archive_problem=archive_problem,
     )
+
+
+def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None, interval: timedelta) -> list[Problem]:
+    """Return the problem of a host that `recover` has rebuilt, which takes no backups until it has signing keys and a timer.
+
+    Cron or another host may take the backups instead, so the problem is also resolved if the `newest` backup is a whole
+    `interval` after the recovery.
+    """
+    if not os.path.isdir(access.root / _JOURNALS):  # most hosts, which then need not load the recovery
+        return []
+    rebuilt = _time_of_rebuild(access, is_by_hand=lacks_all_keys(cluster, access))
+    if rebuilt is None or (newest is not None and newest > rebuilt + interval):
+        return []
+    has_keys = has_all_keys(cluster, access)
+    if has_keys and file_status.exists(access.root / UNITS / f"{deployment_name(cluster.name)}.timer"):
+        return []
+    *admit, deploy = setup_commands(cluster, access)
+    lacking, commands = ("timer", [deploy]) if has_keys else ("signing key", [*admit, deploy])
+    evidence = f"this machine was rebuilt on {rebuilt:%Y-%m-%d}, and makes no backups, because it has no {lacking}"
+    remedy = ". Then ".join(filter(None, (mount_first(cluster), f"run `{in_a_row(commands)}`")))
+    return [Problem(code=errors.RecoveryUnfinished.kind.code, evidence=evidence, remedy=remedy)]
+
+
+def _time_of_rebuild(access: Access, *, is_by_hand: bool) -> datetime | None:
+    """The time of the recovery that has installed this machine's files. If a person has done that, any recovery counts."""
+    with suppress(OSError, errors.FormatInvalid):  # only root reads journals, and `doctor` reports a damaged one
+        for path in journal_lines.paths(access.root / _JOURNALS, newest_first=True):
+            lines = journal_lines.read(path)
+            is_rebuild = is_by_hand or any(line.get("step") == NEW_HOST_STEP for line in lines)
+            if is_rebuild and state_of(lines) is State.FINISHED:
+                return datetime.fromisoformat(lines[0]["at"])
+    return None
+
+
+def lockout_findings(cluster: Cluster, access: Access, now: datetime) -> list[Finding]:
+    """Return the finding that nodes and users are locked out, if a recovery has left the keys of a new installation in place."""
+    journals = (access.root / top.lstrip("/") for top in (RECOVERY_JOURNALS, CLUSTER_JOURNALS))
+    if not any(map(os.path.isdir, journals)):  # most hosts, which then need not load the modules below
+        return []
+    with suppress(OSError, errors.BackstayError):  # only root can read the journals
+        if awaited_pki(LocalHost(access.root), LocalDisk(), now) is not None:
+            finding = PKI_NOT_RESTORED.at("this host", "it does not have the saved CA and service account signing key")
+            is_accepted = finding.code in cluster.accept_warnings
+            return [replace(finding, severity=Severity.NOTE) if is_accepted else finding]
+    return []

@@ -6,8 +6,9 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.kube.objects import Objects
-from backstay.kube.printers.field_selectors import read_field_selector
+from backstay.kube.objects import Choice, Objects
+from backstay.kube.printers.columns import part
+from backstay.kube.printers.field_selectors import FieldSelector, read_field_selector
 from backstay.kube.printers.label_selectors import read_label_selector
 from backstay.kube.printers.selectors import Selectors
 from backstay.kube.read_only_api import access, events
@@ -15,9 +16,11 @@ from backstay.kube.read_only_api.discovery import AGGREGATED, Discovery, ServedT
 from backstay.kube.read_only_api.pages import Pages
 from backstay.kube.read_only_api.representations import Form, Representation, form_of
 from backstay.kube.read_only_api.request_info import RequestInfo, read_path
-from backstay.kube.read_only_api.selectable_fields import require_fields
 from backstay.kube.read_only_api.status import Failure, unknown_path
+from backstay.kube.redaction import redact
 from backstay.kube.release import SHELL_BUILD, Release
+from backstay.kube.safe_access import mappings, text
+from backstay.kube.schema import message_name, shipped_table
 from backstay.kube.values import JsonObject
 from backstay.runtime.clock import Clock
 from backstay.server.http.messages import Request
@@ -172,3 +175,33 @@ def _number(query: _Query, name: str) -> int:
     if not written.isdecimal() or len(written) > _LONGEST_NUMBER:
         raise Failure(HTTPStatus.BAD_REQUEST, f"{written!r} is not a valid value of {name}")
     return int(written)
+
+
+def require_fields(selector: FieldSelector, served: ServedType, objects: Objects) -> None:
+    """Raise `Failure`, in the words of an API server, unless the type's schema or one of its objects has each field.
+
+    Otherwise a selector with an unknown field would return an empty list, which looks like a valid result.
+    """
+    message = message_name(served.api_version, served.resource.kind)
+    for term in selector.terms:
+        path = term.places[0]
+        if term.path in ("metadata.name", "metadata.namespace") or _has_field(message, path, objects.release):
+            continue
+        if f".{term.path}" in _declared_fields(served, objects):
+            continue
+        if all(part(redact(obj).json, *path) is None for obj in objects.objects(Choice(served.resource))):
+            raise Failure(HTTPStatus.BAD_REQUEST, f"field label not supported: {term.path}")
+
+
+def _has_field(name: str, path: Sequence[str], release: Release) -> bool:
+    message = shipped_table().find(name)
+    if message is None or not path:
+        return message is None and not path
+    fields = (field for field in message.fields(release) if field.json == path[0] and not field.is_repeated)
+    return any(len(path) == 2 if field.is_map else _has_field(field.type, path[1:], release) for field in fields)
+
+
+def _declared_fields(served: ServedType, objects: Objects) -> list[str]:
+    definition = objects.get(objects.find("customresourcedefinitions"), served.resource.group_resource)
+    versions = mappings(definition.json, "spec", "versions") if definition is not None else ()
+    return [text(field, "jsonPath") for version in versions for field in mappings(version, "selectableFields")]

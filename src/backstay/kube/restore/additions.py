@@ -1,6 +1,6 @@
 """Finds the objects of the selection that the running cluster has and the source lacks, and deletes them for --prune."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from backstay import errors
@@ -13,11 +13,10 @@ from backstay.kube.export.creators import Creator, controller_of, creator_of
 from backstay.kube.export.drift import is_authored
 from backstay.kube.export.exclusions import is_record, left_out
 from backstay.kube.export.facts import look_up
-from backstay.kube.export.references import CONTAINERS, FIRST_NAMESPACE, Reference, needs, uses
+from backstay.kube.export.references import CONTAINERS, FIRST_NAMESPACE, Reference, deleted_with, needs, owners, uses
 from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.excerpt import is_excerpt
-from backstay.kube.restore.cascade import Cascade
 from backstay.kube.restore.conflicts import CHANGED_SINCE_PLAN, has_changed
 from backstay.kube.restore.live_objects import Living, identity_of
 from backstay.kube.restore.selection import Wanted
@@ -35,6 +34,43 @@ HOLD_DATA = (*STORAGE, *CONTAINERS)
 _ONLY_IF_NAMED = "so --prune deletes it only if you name it as TYPE/NAME"
 _API_SERVERS = ("kube-apiserver", "k3s", "kubelite")
 """The field managers that create the built-in roles."""
+
+
+class Cascade:
+    """The objects that Kubernetes deletes together with an owner, a namespace, a CRD, a Service or a ServiceAccount."""
+
+    def __init__(self, objects: Iterable[Addition]) -> None:
+        self._dependents: dict[Reference, list[Addition]] = {}
+        for obj in objects:
+            containers = (needed for needed in needs(obj.identity, obj.living) if needed.kind in CONTAINERS)
+            for parent in (*containers, *deleted_with(obj.identity, obj.living)):
+                self._dependents.setdefault(parent, []).append(obj)
+
+    def at_risk(self, deleted: Addition) -> list[Addition]:
+        """The objects that go with `deleted`, or would go if their other owners were deleted too."""
+        return self._follow([deleted], spares_shared=False)
+
+    def taken(self, deleted: Iterable[Addition]) -> list[Addition]:
+        """The other objects that go with all of `deleted`."""
+        return self._follow(deleted, spares_shared=True)
+
+    def _follow(self, deleted: Iterable[Addition], *, spares_shared: bool) -> list[Addition]:
+        waiting = [obj.reference for obj in deleted]
+        gone, found = set(waiting), []
+        while waiting:
+            parent = waiting.pop()
+            for obj in self._dependents.get(parent, ()):
+                if obj.reference not in gone and not (spares_shared and _outlives(obj, parent, gone)):
+                    gone.add(obj.reference)
+                    waiting.append(obj.reference)
+                    found.append(obj)
+        return found
+
+
+def _outlives(obj: Addition, parent: Reference, gone: set[Reference]) -> bool:
+    """Whether `parent` is an owner of the object, and another owner stays."""
+    all_owners = [references for _, references in owners(obj.identity, obj.living)]
+    return any(parent in owner for owner in all_owners) and any(map(gone.isdisjoint, all_owners))
 
 
 def why_incomplete(objects: Objects) -> str:

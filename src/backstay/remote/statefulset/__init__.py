@@ -8,7 +8,6 @@ On the administrator's machine:
     selinux       whether a Job may mount a volume
     pod_control   stops and starts single pods
     interference  what would undo a recovery
-    start_script  warns of Bitnami's newest start script
     replacement   replaces a member whose data has ended with its pod
     join_template makes the one pod that joins
     driver        what a recovery of pods adds to one of hosts

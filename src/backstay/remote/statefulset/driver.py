@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.cluster.etcd_binary import version_numbers
 from backstay.cluster.membership import ANSWER_SECONDS, UNANSWERED
 from backstay.recover import JoinReport
 from backstay.recover.rollback import RollbackLoss
@@ -18,7 +19,6 @@ from backstay.remote.statefulset.backups import start_backup
 from backstay.remote.statefulset.connection import Volumes
 from backstay.remote.statefulset.interference import refuse_interference
 from backstay.remote.statefulset.pod_control import POLL_SECONDS
-from backstay.remote.statefulset.start_script import login_notices
 from backstay.remote.statefulset.volume import UPLOADS, append_to_upload
 from backstay.repository.record.entries import Entry
 from backstay.runtime import file_status
@@ -30,6 +30,8 @@ from backstay.verdict.source_options import SourceOptions
 _PIECE_BYTES = 1 << 20
 _DURING_RESTART = (*UNANSWERED, errors.JoinRefused)
 """A join is refused while another member does not answer."""
+_OLDEST_IMAGE = (3, 6)
+"""No image of an earlier release of etcd has that script."""
 
 
 class StatefulSetDriver(Driver):
@@ -147,3 +149,20 @@ class StatefulSetDriver(Driver):
                 raise source_error(problem, file) from problem
 
         return self._hosts.run(send, names)[names[0]]
+
+
+def login_notices(first_pod: str, image: str) -> list[str]:
+    """Warn if the plan starts `first_pod` with Bitnami's password but without ETCDCTL_USER.
+
+    With a password, Bitnami's newest start script lists the members without logging in, and exits if etcd refuses. ETCDCTL_USER
+    would fix that, but it breaks the older scripts, which pass --user. backstay cannot see which script an image has, so it
+    neither refuses the plan nor sets the variable.
+    """
+    tag = image.partition("@")[0].rpartition("/")[2].partition(":")[2]
+    if "." in tag and version_numbers(tag) < _OLDEST_IMAGE:
+        return []
+    return [
+        f"with a password, Bitnami's newest start script cannot start {first_pod} on existing data. If the log of that pod "
+        'then says "Failed to enable etcd authentication", give the pods the variable ETCDCTL_USER with the value root:PASSWORD, '
+        "and continue with --resume"
+    ]

@@ -12,6 +12,7 @@ from google.protobuf.message import DecodeError
 from backstay.errors import FormatError
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
+from backstay.formats.protowire import varint
 from backstay.formats.requests.codec import decode
 from backstay.formats.requests.kubernetes_update import Update, recogniser
 from backstay.server.calls.contract import (
@@ -43,7 +44,6 @@ from backstay.server.handler.response_encoder import (
     response_in_slices,
 )
 from backstay.server.handler.service import Answer, StreamMethod
-from backstay.server.handler.update_replies import UpdateReplies
 from backstay.store import range_request
 from backstay.store.apply.permissions import Login
 from backstay.store.engine import Outcome
@@ -51,6 +51,31 @@ from backstay.store.read_view import ReadBudget
 from backstay.store.request_errors import Refused
 from backstay.store.responses import DeleteAnswer, PutAnswer, RangeAnswer, TxnAnswer
 from backstay.text.values import Revision
+
+
+class UpdateReplies:
+    """The responses to successful updates by Kubernetes. They differ only in the revision, so the rest is encoded once."""
+
+    def __init__(self, context: HandlerContext) -> None:
+        self._header = context.header_frame
+        self._frames: dict[int, tuple[bytes, bytes]] = {}
+        """The fixed parts of a response, by the length of the revision as a varint.
+
+        A response has the revision twice: after the first part, and after the second.
+        """
+
+    def at(self, revision: int) -> bytes:
+        """The response to the update that created `revision`."""
+        number = varint(revision)
+        frame = self._frames.get(len(number)) or self._frame(len(number))
+        return b"".join((frame[0], number, frame[1], number))
+
+    def _frame(self, size: int) -> tuple[bytes, bytes]:
+        start, end = self._header
+        put = bytes((0x1A, size + 5, 0x12, size + 3, 0x0A, size + 1, 0x18))
+        frame = b"\x0a" + varint(len(start) + size + len(end)) + start, end + b"\x10\x01" + put
+        self._frames[size] = frame
+        return frame
 
 
 class KvService:

@@ -4,10 +4,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from backstay.backups.agent.corrupt_backups import failed_verification
 from backstay.backups.agent.due import plans_of
 from backstay.backups.agent.journal import CopyMemory
 from backstay.backups.agent.objectives import Promised, promised
+from backstay.backups.agent.repository_state import failed_verification
 from backstay.policy.schedule import Run
 from backstay.policy.tiers import BUILT_IN
 from backstay.repository.notes.verification_results import Fact, PointFact

@@ -8,7 +8,7 @@ output       prints them while they are read                 (`output`)
 import itertools
 import sys
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import click
 
@@ -17,20 +17,68 @@ from backstay.cli.commands.kube.hidden_secrets import HiddenSecrets
 from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.commands.kube.output import Output, printing_options
 from backstay.cli.commands.kube.progress import watched
-from backstay.cli.commands.kube.selector_options import Choice, choice_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
+from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import Printed
 from backstay.errors.suggest import advice
 from backstay.kube.resource_arguments import ObjectRequest, Question, ask, say_none_found
 from backstay.resolve.kube_settings import KubeSettings
 lazy from backstay.kube.objects import Objects
+lazy from backstay.kube.printers.field_selectors import read_field_selector
+lazy from backstay.kube.printers.label_selectors import read_label_selector
+lazy from backstay.kube.printers.selectors import Selectors
+lazy from backstay.kube.redaction import redact
 lazy from backstay.kube.resources import Resource
 lazy from backstay.kube.values import PROBLEMS, KubernetesObject
 lazy from backstay.resolve.point_in_time import period_of_opened
 
 _WARNINGS = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """The given options. `namespace` is None if the user gave no namespace."""
+
+    namespace: str | None
+    everywhere: bool
+    selectors: Selectors
+    show_secrets: bool
+
+    @property
+    def has_selector(self) -> bool:
+        """Whether objects are chosen by a label or a field."""
+        return not self.selectors.is_empty
+
+    def shown(self, obj: KubernetesObject) -> KubernetesObject | None:
+        """The object as it may be shown; None if the selectors leave it out."""
+        shown = obj if self.show_secrets else redact(obj)
+        return shown if self.selectors.fit(shown) else None
+
+
+def choice_options(function: CommandBody) -> CommandBody:
+    """Add the options that choose objects; the function gets `choice`."""
+    parameters = [
+        click.Option(["--namespace", "-n"], help="The namespace. Default: `default`."),
+        click.Option(["--all-namespaces", "-A", "everywhere"], is_flag=True, help="All namespaces."),
+        click.Option(["--selector", "-l"], default="", metavar="LABELS",
+                     help="Only objects with these labels: app=web,tier in (a,b),!old."),
+        click.Option(["--field-selector"], default="", metavar="FIELDS",
+                     help="Only objects with these fields: status.phase=Running."),
+        click.Option(["--show-secrets"], is_flag=True, help="Show the values of Secrets too."),
+    ]  # fmt: skip
+    return attach(function, parameters, Family("choice", _choice))
+
+
+def _choice(
+    *, namespace: str | None, everywhere: bool, selector: str, field_selector: str, show_secrets: bool
+) -> Choice:
+    try:
+        labels, fields = read_label_selector(selector), read_field_selector(field_selector)
+    except errors.FormatError as problem:
+        raise errors.Usage(problem.what, why=problem.why) from problem
+    return Choice(namespace, everywhere, Selectors(labels, fields), show_secrets)
 
 
 @own_command(

@@ -10,7 +10,6 @@ from typing import Any
 from backstay import errors
 from backstay.backups.deploy.environment import storage_variables
 from backstay.cli.commands.recover import host_reports as texts
-from backstay.cli.commands.recover.lost_pod import replace_member
 from backstay.cli.commands.recover.prompts import (
     ask_for_name,
     ask_for_pki,
@@ -29,6 +28,8 @@ from backstay.cli.context import Call
 from backstay.cli.hangup import outliving_the_terminal
 from backstay.cli.options.hosts import administrator_of, caller_of, connected_hosts, refuse_other_options
 from backstay.cli.options.statefulset import OPTIONS as _STATEFULSET_OPTIONS
+from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.tables import pairs
 from backstay.crypto.key_services import IDENTITY_WORD
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, fragment, suggest
@@ -45,7 +46,8 @@ from backstay.remote.recovery.planner import Planner
 from backstay.remote.recovery.request import Request
 from backstay.remote.statefulset.connection import Target, connect, open_statefulset
 from backstay.remote.statefulset.driver import StatefulSetDriver
-from backstay.remote.statefulset.replacement import pod_to_replace
+from backstay.remote.statefulset.replacement import Replacement, ReplacementPlan, ReplacementReport, pod_to_replace
+from backstay.remote.statefulset.workload import StatefulSet
 from backstay.resolve.identities import given_identities
 from backstay.sources.open import LIVE
 from backstay.telemetry import Progress
@@ -54,6 +56,52 @@ from backstay.verdict.source_options import SourceOptions
 _SOURCE_OPTIONS = ("--from", "--at", "--roll-forward", "--cluster", "--lease", "--pki", "--skip-hash-check")
 _ACCESS_OPTIONS = ("--identity", "--passphrase", "--user", "--password", "--data-dir")
 _PLAN_OPTIONS = ("--plan", "--resume", "--rollback", "--gone", "--cluster-name", "--skip-preflight", "--apply")
+
+
+def replace_member(
+    call: Call, target: Target, statefulset: StatefulSet, pod: str, login: Login, *, is_paused: bool
+) -> int:
+    """Show the plan, ask, and replace the member of `pod`. Returns the exit status."""
+    with (
+        call.progress() as progress,
+        connect(target, statefulset, caller_of(call, progress), is_recovery=False, needs_volumes=False) as volumes,
+    ):
+        replacement = Replacement(volumes, pod, login, call.clock, is_paused=is_paused)
+        plan = replacement.plan()
+        if not show_plan(call, progress, plan, lambda: _plan_text(plan)):
+            return ExitStatus.OK
+        call.confirm("Do this now?")
+        with outliving_the_terminal():
+            report = replacement.carry_out(plan)
+    doctor = suggest(OWN, "backstay doctor {}", target.option)
+    return show_report(call, report, lambda: _report_text(plan, report), report.problem, doctor)
+
+
+def _plan_text(plan: ReplacementPlan) -> str:
+    if plan.serves:
+        return paragraph(f"{plan.pod} serves again. {plan.statefulset} gets its template and its updateStrategy back.")
+    if plan.is_copying:
+        return paragraph(f"{plan.pod} is copying the data. It gets its vote when it has all, and no pod is deleted.")
+    rows = (
+        ("Replaces", f"the member {plan.member}, which copies the data of {', '.join(plan.others)}"),
+        ("Deletes", f"the pod {plan.pod}, with what is in its emptyDir or its container"),
+        ("Changes", f"the template and the updateStrategy of {plan.statefulset}, and puts both back"),
+        ("Restarts", "no other pod"),
+        ("Loses", "nothing"),
+    )
+    return f"The data of {plan.pod} has ended with its pod. All other members serve.\n\n{pairs(rows)}"
+
+
+def _report_text(plan: ReplacementPlan, report: ReplacementReport) -> str:
+    lines = [f"Replaced: {plan.member} has copied the data, and votes again."]
+    if report.outdated:
+        lines.append(
+            f"The updateStrategy of {plan.statefulset} stays OnDelete: a rolling update would now delete "
+            f"{', '.join(report.outdated)}, with their data. To update them, delete one pod at a time, and run this command "
+            "after each."
+        )
+    lines.append("The data still ends with each pod. Keep backups, and move it to claims.")
+    return "\n".join(map(paragraph, lines))
 
 
 def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> int:

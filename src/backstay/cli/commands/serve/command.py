@@ -6,6 +6,7 @@ command ends without changes. While the command serves, it writes a log in etcd'
 
 import gc
 import logging
+import os
 import sys
 from functools import partial
 from pathlib import Path
@@ -20,13 +21,13 @@ from backstay.cli.command_groups import command_of
 from backstay.cli.commands.serve.encryption import StoreEncryption
 from backstay.cli.commands.serve.flags import ServeCommand, given_flags
 from backstay.cli.commands.serve.from_backup import ServedBackup
-from backstay.cli.commands.serve.private_socket import connection_help, private_url
 from backstay.cli.options.packed_snapshots import adopt_log_option
 from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import Format, dry_run_option, output_options
-from backstay.errors.suggest import advice
+from backstay.durable.shared_memory import private_directory
+from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest
 from backstay.resolve.repositories import Access
-from backstay.runtime import native
+from backstay.runtime import machine, native
 from backstay.server.settings import Notice, Resolved, ServerSettings, gather, resolve
 from backstay.server.settings.flag_types import Given
 from backstay.telemetry.log import FIELDS, fields
@@ -44,6 +45,31 @@ _LISTEN = "listen-client-urls"
 _DAMAGE = (errors.FormatInvalid, errors.LogInvalid, errors.DirectoryInconsistent)
 
 _log = logging.getLogger(__name__)
+
+
+def private_url() -> str:
+    """Return the URL of a socket in this user's private directory. Raises `ListeningFailed`.
+
+    This is the default address of `serve --from`, because a backup contains every Secret.
+    """
+    directory = private_directory(creates=True)
+    if directory is None:
+        raise errors.ListeningFailed(
+            "cannot create a private directory for the server's socket",
+            where=str(machine.shared_memory()),
+            next_step="specify a socket with --listen-client-urls unix:///PATH",
+        )
+    return f"unix://{directory}/serve-{os.getpid()}.sock"
+
+
+def connection_help(url: str) -> str:
+    """Return the text that explains how to connect to the private socket."""
+    return (
+        "Serving the backup on a socket that other users cannot open. To connect:\n"
+        f"  {suggest(OWN, 'backstay keys live --endpoints {}', url)}\n"
+        f"  {suggest(READ_ONLY, 'etcdctl get / --prefix --keys-only --endpoints {}', url)}\n"
+        "To use a TCP port instead, add --listen-client-urls."
+    )
 
 
 @command_of(
