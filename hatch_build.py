@@ -53,7 +53,7 @@ class NativeExtension(BuildHookInterface[Any]):
         except (CannotCompile, OSError) as reason:
             self.app.display_warning(f"without the Rust extension, everything runs in Python: {reason}")
             made = output / ABSENT
-            made.write_text(f"{reason}\n", encoding="utf-8")
+            made.write_text(f"{reason}\n")
         name = EXTENSION if made.name != ABSENT else ABSENT
         if version == "editable":
             place(made, root / "src" / "backstay", name)

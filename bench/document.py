@@ -24,7 +24,7 @@ def publish(name: str, text: str) -> None:
 
 def put_results(name: str, text: str, setup: str, page: Path) -> None:
     """Like `put_section`, for results that were measured with `setup`."""
-    if f"\nMeasured with {setup}.\n" not in page.read_text(encoding="utf-8"):
+    if f"\nMeasured with {setup}.\n" not in page.read_text():
         text = f"{text.strip()}\n\nThis table was measured with {setup}."
     put_section(name, text, page)
 
@@ -32,7 +32,7 @@ def put_results(name: str, text: str, setup: str, page: Path) -> None:
 def put_section(name: str, text: str, document: Path) -> None:
     """Put `text` in the place of the section `name`, or behind all others."""
     begin, end = f"<!-- {name}: made by `python -m bench.{name} --write` -->", f"<!-- /{name} -->"
-    before, _, rest = document.read_text(encoding="utf-8").partition(begin)
+    before, _, rest = document.read_text().partition(begin)
     after = rest.partition(end)[2].strip()
     parts = [before.rstrip(), f"{begin}\n{text.strip()}\n{end}", *([after] if after else [])]
-    document.write_text("\n\n".join(parts) + "\n", encoding="utf-8")
+    document.write_text("\n\n".join(parts) + "\n")

@@ -96,7 +96,7 @@ def has_children(process_id: int) -> bool:
 def processor_seconds(process_id: int) -> float:
     """What a process has used, with those that it started, also when they have ended."""
     try:
-        text = Path(f"/proc/{process_id}/stat").read_text(encoding="utf-8")
+        text = Path(f"/proc/{process_id}/stat").read_text()
     except FileNotFoundError, ProcessLookupError:
         return 0.0
     used = sum(map(int, text.rpartition(")")[2].split()[11:15])) / _TICKS  # user, system, and both of ended children

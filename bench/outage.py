@@ -88,7 +88,7 @@ class Outage:
 
     def _back_up(self) -> None:
         self._host.configure(archives=False)
-        with self._host.config.open("a", encoding="utf-8") as config:
+        with self._host.config.open("a") as config:
             config.write('maintain = true\nkeep_changes = "7d"\n')  # as `config init` does
         run([*OURS, "run", "--once"], self._host.environment)
 

@@ -30,7 +30,7 @@ def machine() -> str:
 
 def sha_instructions() -> str:
     """Whether the processor computes SHA-256 itself, which is four times as fast."""
-    if {"sha_ni", "sha2"}.isdisjoint(Path("/proc/cpuinfo").read_text(encoding="utf-8").split()):
+    if {"sha_ni", "sha2"}.isdisjoint(Path("/proc/cpuinfo").read_text().split()):
         return "without SHA instructions"
     is_masked = "OPENSSL_ia32cap" in os.environ and "cpu.sha=off" in os.environ.get("GODEBUG", "")
     return "SHA instructions masked for OpenSSL and Go" if is_masked else "with SHA instructions"
@@ -48,7 +48,7 @@ def load() -> str:
 
 
 def _processor() -> str:
-    for line in Path("/proc/cpuinfo").read_text(encoding="utf-8").splitlines():
+    for line in Path("/proc/cpuinfo").read_text().splitlines():
         if line.startswith("model name"):
             return line.partition(":")[2].strip()
     return platform.machine()

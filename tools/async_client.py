@@ -67,7 +67,7 @@ def twin_of(source: str) -> Path:
 
 def text(source: str) -> str:
     """The code of the twin, before ruff has formatted it."""
-    lines = (PRODUCT / source).read_text(encoding="utf-8").splitlines()
+    lines = (PRODUCT / source).read_text().splitlines()
     tree = _without(ast.parse("\n".join(lines)), lines)
     module = f"backstay.{source.removesuffix('.py').replace('/', '.')}"
     kept, shared = _parts(tree)
@@ -224,7 +224,7 @@ def main() -> None:
     written = []
     for source in SOURCES:
         target = twin_of(source)
-        target.write_text(text(source), encoding="utf-8")
+        target.write_text(text(source))
         written.append(str(target))
     ruff = str(Path(sys.executable).parent / "ruff")
     for command in (["check", "--quiet", "--fix", "--select", "I,F401,UP034"], ["format", "--quiet"]):

@@ -47,9 +47,9 @@ def pack_chart(target: Path, version: str, image: str = "") -> Path:
 
 
 def _replace(path: Path, old: str, new: str, *, times: int) -> None:
-    text, count = re.subn(re.escape(old), lambda _: new, path.read_text(encoding="utf-8"))
+    text, count = re.subn(re.escape(old), lambda _: new, path.read_text())
     assert count == times, f"{path.name} has {old!r} {count} times"
-    path.write_text(text, encoding="utf-8")
+    path.write_text(text)
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ _BEGINNING = '\n    "configuration": '
 
 def render() -> str:
     """The text that `FILE` must have."""
-    by_hand, _, _ = FILE.read_text(encoding="utf-8").rpartition(_BEGINNING)
+    by_hand, _, _ = FILE.read_text().rpartition(_BEGINNING)
     return by_hand + _BEGINNING + _format(_configuration(), indent="    ") + "\n  }\n}\n"
 
 
@@ -52,4 +52,4 @@ def _format(value: Any, indent: str) -> str:
 
 
 if __name__ == "__main__":
-    FILE.write_text(render(), encoding="utf-8")
+    FILE.write_text(render())

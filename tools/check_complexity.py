@@ -41,9 +41,9 @@ def main() -> int:
     """Check the product, and print what was found."""
     found = {}
     for path in (ROOT / "src/backstay").rglob("*.py"):
-        for name, count in complex_functions(path.read_text(encoding="utf-8")):
+        for name, count in complex_functions(path.read_text()):
             found[f"{path.relative_to(ROOT)}:{name}"] = count
-    sentences = breaches(found, set(EXCEPTIONS.read_text(encoding="utf-8").split()))
+    sentences = breaches(found, set(EXCEPTIONS.read_text().split()))
     for sentence in sentences:
         print(sentence)
     return 1 if sentences else 0

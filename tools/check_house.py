@@ -189,7 +189,7 @@ def check_file_status(path: str, tree: ast.AST) -> Iterator[Breach]:
 def check_unnamed(root: Path, files: Sequence[str]) -> Iterator[Breach]:
     """Definitions of the product that no code of it names; what stands in docstrings and comments does not count."""
     python = [path for path in files if path.startswith(PRODUCT) and path.endswith(".py")]
-    sources = {path: (root / path).read_text(encoding="utf-8") for path in python}
+    sources = {path: (root / path).read_text() for path in python}
     try:
         trees = {path: _parsed(text) for path, text in sources.items()}
     except SyntaxError:
@@ -223,7 +223,7 @@ def check_circles(root: Path, files: Sequence[str]) -> Iterator[Breach]:
     stubs = [python_module(path) for path in files if path.startswith(PRODUCT) and path.endswith(".pyi")]
     rust = {rust_module(path): path for path in files if path.startswith(EXTENSION) and path.endswith(".rs")}
     paths = python | rust
-    sources = {name: (root / path).read_text(encoding="utf-8") for name, path in paths.items()}
+    sources = {name: (root / path).read_text() for name, path in paths.items()}
     try:
         trees = {name: _parsed(sources[name]) for name in python}
     except SyntaxError:

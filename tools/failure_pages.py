@@ -26,7 +26,7 @@ def failure_pages() -> dict[Path, str]:
     pages = {}
     for cause in dict.fromkeys(rule.cause for rule in RULES):
         path, findings = DIRECTORY / f"{cause}.md", "\n".join((BEGIN, *_findings(cause), END))
-        text = path.read_text(encoding="utf-8") if path.exists() else ""
+        text = path.read_text() if path.exists() else ""
         if (block := _BLOCK.search(text)) is None:
             raise ValueError(f"the cause `{cause}` needs the page {path}, with the lines {BEGIN} and {END}")
         pages[path] = text[: block.start()] + findings + text[block.end() :]

@@ -50,7 +50,7 @@ def main(arguments: list[str]) -> int:
         return 1 if stale else 0
     DIRECTORY.mkdir(parents=True, exist_ok=True)
     for path in stale:
-        path.write_text(files[path], encoding="utf-8")
+        path.write_text(files[path])
         print(f"wrote {path}")
     return 0
 
@@ -212,7 +212,7 @@ def _error_row(each: Explanation) -> str:
 
 
 def _is_current(path: Path, text: str) -> bool:
-    return path.is_file() and path.read_text(encoding="utf-8") == text
+    return path.is_file() and path.read_text() == text
 
 
 def _cell(text: str) -> str:

@@ -58,7 +58,7 @@ def main(arguments: list[str]) -> int:
         if done.returncode != 0:
             sys.stderr.write(f"lock: uv could not write requirements/{name}; its words are above\n")
             return 1
-        target.write_text(HEADER.format(purpose=purpose) + target.read_text(encoding="utf-8"), encoding="utf-8")
+        target.write_text(HEADER.format(purpose=purpose) + target.read_text())
         sys.stdout.write(f"lock: requirements/{name} is written\n")
     return 0
 

@@ -27,7 +27,7 @@ _ROW = re.compile(r"^\| (.*?[^\\]) \|(?: (.*?) )?\|$")
 
 def _sections(root: Path) -> dict[str, str]:
     """The text of each command in the reference, with the options that it shares with others."""
-    texts = {name: text for page in REFERENCE for name, text in _SECTION.findall((root / page).read_text("utf-8"))}
+    texts = {name: text for page in REFERENCE for name, text in _SECTION.findall((root / page).read_text())}
     texts["backstay ctl"] += texts.pop(SHARED)
     groups = {name.lower().replace(" ", "-"): table.strip("\n") for name, table in _GROUP.findall(texts.pop(COMMON))}
 
@@ -46,7 +46,7 @@ def write_single_page(directory: Path, *, root: Path = ROOT) -> Path:
         lines += [f".SH {escaped(command)}", *(re.sub(r"^\.SH", ".SS", part) for part in parts)]
     directory.mkdir(parents=True, exist_ok=True)
     path = directory / "backstay.1"
-    path.write_text("\n".join(lines) + "\n", encoding="utf-8")
+    path.write_text("\n".join(lines) + "\n")
     return path
 
 
@@ -57,7 +57,7 @@ def write_pages(directory: Path, *, root: Path = ROOT) -> list[Path]:
     written = []
     for command, text in texts.items():
         path = directory / f"{command.replace(' ', '-')}.1"
-        path.write_text("\n".join(page(command, text, list(texts))) + "\n", encoding="utf-8")
+        path.write_text("\n".join(page(command, text, list(texts))) + "\n")
         written.append(path)
     return written
 

@@ -23,7 +23,7 @@ _STYLE = """
 
 def write(found: Sequence[Reached], peer: str, path: Path = CHART) -> None:
     """Draw the goals that have a bar."""
-    path.write_text(draw(found, peer), encoding="utf-8")
+    path.write_text(draw(found, peer))
 
 
 def draw(found: Sequence[Reached], peer: str) -> str:

@@ -38,7 +38,7 @@ class Record:
     def begin(cls, path: Path, wish: Wish) -> Record:
         """A new one in the place of the last."""
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(json.dumps(asdict(wish)) + "\n", encoding="utf-8")
+        path.write_text(json.dumps(asdict(wish)) + "\n")
         return cls(path, wish, [])
 
     @classmethod
@@ -46,9 +46,9 @@ class Record:
         """The last one; None when there is none. A line that an interruption cut is left out."""
         if not path.exists():
             return None
-        text = path.read_text(encoding="utf-8")
+        text = path.read_text()
         whole = text[: text.rfind("\n") + 1]
-        path.write_text(whole, encoding="utf-8")
+        path.write_text(whole)
         head, *lines = whole.splitlines()
         wish = json.loads(head)
         return cls(path, Wish(**{**wish, "jobs": tuple(wish["jobs"])}), lines)
@@ -57,7 +57,7 @@ class Record:
         """Keep the figures of one cell."""
         self._figures[round_number, side, cell] = figures
         line = json.dumps({"round": round_number, "side": side, "cell": cell, "figures": figures})
-        with self._path.open("a", encoding="utf-8") as file:
+        with self._path.open("a") as file:
             file.write(line + "\n")
 
     def has(self, round_number: int, side: str, cells: Collection[str]) -> bool:

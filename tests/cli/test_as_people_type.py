@@ -221,7 +221,7 @@ def test_an_error_names_variables_that_have_no_effect(user: UserSession) -> None
 def test_every_variable_of_backstay_is_known() -> None:
     used = set[str]()
     for path in Path(backstay.__file__).parent.rglob("*.py"):
-        used |= set(re.findall(r'"BACKSTAY_([A-Z_]*[A-Z])"', path.read_text(encoding="utf-8")))
+        used |= set(re.findall(r'"BACKSTAY_([A-Z_]*[A-Z])"', path.read_text()))
     of_tests_and_alerts = {"ADDRESSES", "ALERT_STATE", "CLUSTER", "PEERS", "COMPLETE"}
     assert not [
         name for name in used - of_tests_and_alerts if list(remarks({f"BACKSTAY_{name}": "x"}, errors.Usage.kind))

@@ -33,7 +33,7 @@ WRONG = TEXT.replace("tier =", "teir =").replace("file:///", "fiel:///")
 def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.chdir(tmp_path)
     path = tmp_path / "backstay.toml"
-    path.write_text(TEXT, encoding="utf-8")
+    path.write_text(TEXT)
     return path
 
 
@@ -50,7 +50,7 @@ def test_a_file_that_is_right(file: Path, capsys: pytest.CaptureFixture[str]) ->
 
 
 def test_every_mistake_has_a_line_that_editors_find(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    file.write_text(WRONG, encoding="utf-8")
+    file.write_text(WRONG)
     assert run(["config", "check"], {}) == 2
     lines = capsys.readouterr().out.splitlines()
     assert [each.partition(": ")[0] for each in lines] == ["backstay.toml:2", "backstay.toml:6", "backstay.toml:11"]
@@ -90,7 +90,7 @@ def test_a_cluster_that_is_not_there(file: Path, capsys: pytest.CaptureFixture[s
 
 def test_the_file_that_was_named_counts(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
     other = file.parent / "other.toml"
-    other.write_text(WRONG, encoding="utf-8")
+    other.write_text(WRONG)
     assert run(["config", "check", "other.toml"], {}) == 2
     assert run(["config", "check", "--config", "other.toml"], {}) == 2
     assert run(["config", "check"], {"BACKSTAY_CONFIG": str(other)}) == 2

@@ -9,7 +9,7 @@ from backstay.cli.app import run
 from backstay.cli.commands.explain.etcd_messages import MESSAGES, find_message
 
 PAGES = Path(__file__).parents[2] / "docs" / "guide" / "failures"
-_, *PARTS = Path(__file__).with_name("pasted_messages.txt").read_text("utf-8").split("\n== ")
+_, *PARTS = Path(__file__).with_name("pasted_messages.txt").read_text().split("\n== ")
 PASTED = [(line, part.split()[0]) for part in PARTS for line in part.splitlines()[1:] if line]
 COMMANDS = ("kubectl", "backstay", "journalctl", "crictl", "systemctl", "df", "findmnt")
 
@@ -36,7 +36,7 @@ def test_every_message_has_a_page_and_is_found_by_somebody() -> None:
 
 def test_the_symptom_on_each_page_leads_to_that_page() -> None:
     for page in PAGES.glob("*.md"):
-        symptom = page.read_text(encoding="utf-8").partition("## Symptom")[2].partition("## Proof")[0]
+        symptom = page.read_text().partition("## Symptom")[2].partition("## Proof")[0]
         for shown in symptom.split("`")[1::2]:
             assert " " not in shown or shown.removeprefix("sudo ").startswith(COMMANDS) or find_message(shown), (
                 f"{page.stem}: {shown}"

@@ -36,7 +36,7 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (tmp_path / "place").mkdir()
     (tmp_path / "work").mkdir()
     monkeypatch.chdir(tmp_path / "work")
-    (tmp_path / "work" / "backstay.toml").write_text(TEXT.format(root=tmp_path), encoding="utf-8")
+    (tmp_path / "work" / "backstay.toml").write_text(TEXT.format(root=tmp_path))
     return tmp_path
 
 
@@ -98,7 +98,7 @@ def test_a_misspelt_name_is_answered_with_the_nearest(root: Path, capsys: pytest
 def test_a_location_needs_no_configuration_and_meets_no_mistake_in_it(
     root: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    (root / "work" / "backstay.toml").write_text("[", encoding="utf-8")
+    (root / "work" / "backstay.toml").write_text("[")
     say(capsys, "init", root / "place", "--plaintext", "--state-dir", root / "own")
     say(capsys, "list", root / "place", "--state-dir", root / "own")
     say(capsys, "list", "near", status=2)
@@ -133,7 +133,7 @@ def test_retention_of_a_name_goes_by_the_tier_of_its_cluster_unless_a_rule_is_gi
 
 def test_a_plan_asks_for_the_cluster_if_several_have_copies(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
     more = '\n[clusters.us]\nendpoints = ["http://127.0.0.1:2"]\ntier = "staging"\nrepositories = ["near"]\n'
-    with (root / "work" / "backstay.toml").open("a", encoding="utf-8") as file:
+    with (root / "work" / "backstay.toml").open("a") as file:
         file.write(more)
     say(capsys, "init", "near", "--new-identity", root / "operator.key", "--recovery-kit", root / "kit")
     for number, cluster in enumerate(("eu", "us")):
@@ -150,7 +150,7 @@ def test_a_backup_by_repository_name_gets_the_configured_object_lock(
     root: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = root / "work" / "backstay.toml"
-    file.write_text(file.read_text().replace("identity =", "lock = true\nidentity ="), encoding="utf-8")
+    file.write_text(file.read_text().replace("identity =", "lock = true\nidentity ="))
     say(capsys, "init", "near", "--new-identity", root / "operator.key", "--recovery-kit", root / "kit")
     made = answer(capsys, "backup", "near", "--from", small_history().file(root / "1.db"))
     for each in made["runs"]:

@@ -61,7 +61,7 @@ class Host:
 
     def configure(self, endpoint: str) -> None:
         text = TEXT.format(root=self.root, recipient=RECIPIENT, endpoint=f"http://{endpoint.removeprefix('http://')}")
-        (self.root / "backstay.toml").write_text(text, encoding="utf-8")
+        (self.root / "backstay.toml").write_text(text)
 
     def say(self, *words: object, status: int = 0, **environment: str) -> str:
         base = {"BACKSTAY_CONFIG": str(self.root / "backstay.toml"), "TMPDIR": str(self.root / "tmp")}

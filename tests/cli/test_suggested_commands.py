@@ -136,13 +136,13 @@ def test_recover_names_members_that_anybody_may_have_named(
     node = ControlPlane(tmp_path / "host", newest_peer)
     manifest = node.manifests / "etcd.yaml"
     other = f"{AWKWARD}=https://127.0.0.1:1"
-    lines = manifest.read_text(encoding="utf-8").splitlines(keepends=True)
+    lines = manifest.read_text().splitlines(keepends=True)
     changed = [
         f"    - {json.dumps(f'{line.strip()[2:]},{other}')}\n" if "--initial-cluster=" in line else line
         for line in lines
     ]
     assert changed != lines
-    manifest.write_text("".join(changed), encoding="utf-8")
+    manifest.write_text("".join(changed))
     snapshot = tmp_path / "etcd.db"
     snapshot.write_bytes(golden.snapshot("3.6.16"))
     environment = {"BACKSTAY_HOST_ROOT": str(node.root), "PATH": ""}

@@ -94,4 +94,4 @@ def test_with_a_recomputed_trailer_the_undetected_bytes_are_the_listed_ones() ->
 
 
 def test_the_reference_page_lists_them() -> None:
-    assert unseen_bytes.PAGE.read_text(encoding="utf-8") == unseen_bytes.page()
+    assert unseen_bytes.PAGE.read_text() == unseen_bytes.page()

@@ -147,4 +147,4 @@ Two more problems cannot be detected from a single file:
 
 
 if __name__ == "__main__":
-    PAGE.write_text(page(), encoding="utf-8")
+    PAGE.write_text(page())

@@ -55,7 +55,7 @@ class Call:
         words = [f"{root}{word}" if _is_path(word) else word for word in words]
         address = root / SERVED
         if address.exists():
-            words = [word.replace(USUAL_ADDRESS, address.read_text(encoding="utf-8")) for word in words]
+            words = [word.replace(USUAL_ADDRESS, address.read_text()) for word in words]
         elsewhere = [word for word in words if _ELSEWHERE.search(word)]
         assert not elsewhere, (
             f"no earlier answer of this session had {elsewhere}, and a test asks nobody but its own hosts"
@@ -76,14 +76,14 @@ class Session:
 
 def sessions(page: Path) -> Iterator[Session]:
     """The executed sessions of a page."""
-    for found in SESSION.finditer(page.read_text(encoding="utf-8")):
+    for found in SESSION.finditer(page.read_text()):
         yield Session(page, found["scene"], tuple(_calls(found["text"])), bool(found["terminal"]), bool(found["wide"]))
 
 
 def command_lines(page: Path) -> Iterator[str]:
     """Every line of a fenced block that types a command."""
     is_inside, language = False, ""
-    for line in page.read_text(encoding="utf-8").splitlines():
+    for line in page.read_text().splitlines():
         if line.startswith("```"):
             is_inside, language = not is_inside, line.removeprefix("```")
         elif is_inside and (prompt := PROMPT.match(line)):
@@ -94,7 +94,7 @@ def command_lines(page: Path) -> Iterator[str]:
 
 def commands_in_sentences(page: Path) -> Iterator[str]:
     """Every command outside of fenced blocks that is more than the name of one."""
-    for found in _IN_SENTENCE.finditer(_FENCED.sub("", page.read_text(encoding="utf-8"))):
+    for found in _IN_SENTENCE.finditer(_FENCED.sub("", page.read_text())):
         if not _NAME_ALONE.fullmatch(found["line"]) and not found["line"].endswith("..."):
             yield found["line"]
 

@@ -233,7 +233,7 @@ def automated(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
         with etcd.client() as client:
             for number in range(20):
                 client.kv.put(f"/registry/configmaps/default/settings-{number}".encode(), b"value" * 50)
-        (root / "backstay.toml").write_text(_AUTOMATED.format(root=root, address=etcd.address), encoding="utf-8")
+        (root / "backstay.toml").write_text(_AUTOMATED.format(root=root, address=etcd.address))
         patch.chdir(root)
         assert run(["init", "near", "--new-identity", "operator.key", "--recovery-kit", "kit-near"], {}) == 0
         assert run(["run", "--once"], {}) == 3

@@ -27,7 +27,7 @@ def key_holders(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
         directory.mkdir(parents=True)
     for path, content in _FILES.items():
         (root / path).parent.mkdir(parents=True, exist_ok=True)
-        (root / path).write_text(content, encoding="utf-8")
+        (root / path).write_text(content)
         (root / path).chmod(0o600)
     patch.setenv(SANDBOX_VARIABLE, str(root))
     environment = {"BACKSTAY_STATE_DIR": str(root / "var/lib/backstay"), "TMPDIR": str(root / "var/lib")}

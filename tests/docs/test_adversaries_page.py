@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "docs" / "adversaries.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs" / "adversaries.md").read_text()
 PARTS = PAGE.partition("## What remains")[0].split("\n## ")[1:]
 
 
@@ -20,5 +20,5 @@ def test_every_adversary_is_held_by_tests_that_are_there() -> None:
             for each in line.split(", "):
                 file, _, name = each.partition("::")
                 path = file or path
-                text = (ROOT / path).read_text(encoding="utf-8")
+                text = (ROOT / path).read_text()
                 assert re.search(rf"^def {name}\(", text, re.MULTILINE), each

@@ -11,7 +11,7 @@ from tests.support.harness import peers
 from tests.support.server.etcd_server import BackstayServer
 
 PAGE = Path(__file__).parents[2] / "docs" / "guide" / "client.md"
-BLOCKS = re.findall(r"```python\n(.*?)```", PAGE.read_text(encoding="utf-8"), re.DOTALL)
+BLOCKS = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
 
 
 @pytest.fixture(scope="module", params=[EtcdProcess, BackstayServer], ids=["etcd", "backstay"])

@@ -11,14 +11,14 @@ from backstay.policy.schedule import usual_interval
 from backstay.policy.tiers import BUILT_IN
 from backstay.text.values import span_text
 
-TEXT = (Path(__file__).parents[2] / PAGE).read_text(encoding="utf-8")
+TEXT = (Path(__file__).parents[2] / PAGE).read_text()
 
 
 def test_the_example_matches_the_description_on_the_page(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (example,) = re.findall(r"^```toml\n(.*?)^```$", TEXT, re.DOTALL | re.MULTILINE)
     (explained,) = re.findall(r"^```text\n(.*?)^```$", TEXT, re.DOTALL | re.MULTILINE)
     file = tmp_path / "backstay.toml"
-    file.write_text(example, encoding="utf-8")
+    file.write_text(example)
     assert run(["config", "check", str(file)], {}) == 0
     capsys.readouterr()
     assert run(["config", "explain", "--config", str(file)], {}) == 0

@@ -9,7 +9,7 @@ PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "deletions.m
 
 
 def test_every_deletion_is_tried_by_a_test() -> None:
-    lines = re.findall(r"^\| (?!what is deleted).*", PAGE.read_text(encoding="utf-8"), re.MULTILINE)
+    lines = re.findall(r"^\| (?!what is deleted).*", PAGE.read_text(), re.MULTILINE)
     rows = [re.fullmatch(r"\| (.+?) \| .+ \| ([\w/.]+)::(\w+) \|", line) for line in lines]
     assert len(rows) > 10
     for line, row in zip(lines, rows, strict=True):

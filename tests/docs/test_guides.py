@@ -42,7 +42,7 @@ def test_every_cause_that_doctor_names_has_a_page_and_no_page_is_left_over() -> 
 
 @pytest.mark.parametrize("page", CAUSES, ids=lambda page: page.stem)
 def test_a_page_says_symptom_proof_fix_and_prevention(page: Path) -> None:
-    text = page.read_text(encoding="utf-8")
+    text = page.read_text()
     assert text.startswith(f"# {page.stem}\n")
     assert [line for line in text.splitlines() if line.startswith("## ")] == list(PARTS)
     assert list(sessions(page)) or BEGIN in text, "show one session that is really run, or the findings of the rules"
@@ -113,8 +113,8 @@ def test_a_session_has_the_same_exit_statuses_on_a_terminal(
 
 
 def test_the_course_has_twelve_sections_of_one_screen_and_each_lab() -> None:
-    _, *sections = COURSE.read_text(encoding="utf-8").split("\n## ")
+    _, *sections = COURSE.read_text().split("\n## ")
     assert [part.partition(".")[0] for part in sections[:12]] == [str(number) for number in range(1, 13)]
     for part in sections[:12]:
         assert len(part.splitlines()) <= SCREEN_LINES, part.splitlines()[0]
-    assert all(f"`{name}`" in COURSE.read_text(encoding="utf-8") for name in NAMES)
+    assert all(f"`{name}`" in COURSE.read_text() for name in NAMES)

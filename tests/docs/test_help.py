@@ -115,11 +115,11 @@ def test_every_command_has_a_man_page_with_all_its_options(tmp_path: Path) -> No
     written = {path.name for path in write_pages(tmp_path)}
     assert written >= {"backstay.1"} | {f"backstay-{entry.path.replace(' ', '-')}.1" for entry in ENTRIES}
     for entry in TABLE:
-        text = (tmp_path / f"backstay-{entry.path.replace(' ', '-')}.1").read_text(encoding="utf-8").replace("\\-", "-")
+        text = (tmp_path / f"backstay-{entry.path.replace(' ', '-')}.1").read_text().replace("\\-", "-")
         options = [each for each in load(entry).params if isinstance(each, click.Option) and not each.hidden]
         missing = [each.opts[0] for each in options if each.opts[0] not in text]
         assert not missing, f"{entry.path}: {missing}"
     for path in tmp_path.iterdir():
-        text = path.read_text(encoding="utf-8")
+        text = path.read_text()
         assert text.startswith(".TH ")
         assert ".SH SYNOPSIS" in text

@@ -15,7 +15,7 @@ from backstay.runtime import native
 from tests.support.harness.sandbox import REAL_HOME
 
 ROOT = Path(__file__).parents[2]
-README = (ROOT / "README.md").read_text(encoding="utf-8")
+README = (ROOT / "README.md").read_text()
 TOOLS = {"pipx install": "clone", "uv tool install": "address", "pip install": "wheel"}
 """The README installs with each from `.`, and says what else can stand there."""
 

@@ -12,7 +12,7 @@ from backstay.formats.protowire import bytes_field, int_field
 from tests.unit.kube.kubernetes_values import envelope, metadata, pod, write_store
 
 PAGE = Path(__file__).parents[2] / "docs" / "guide" / "library.md"
-EXAMPLES = re.findall(r"^```python\n(.*?)^```$", PAGE.read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)
+EXAMPLES = re.findall(r"^```python\n(.*?)^```$", PAGE.read_text(), re.DOTALL | re.MULTILINE)
 
 
 @pytest.fixture

@@ -11,13 +11,13 @@ from tests.docs.named_tests import require_test
 ROOT = Path(__file__).resolve().parents[2]
 ROWS = re.findall(
     r"^\| .+? \| (\d+)(?: ([KMG])iB)? \| ([\w.]+) \| ([\w/.]+)::(\w+) \|$",
-    (ROOT / "docs" / "reference" / "limits.md").read_text(encoding="utf-8"),
+    (ROOT / "docs" / "reference" / "limits.md").read_text(),
     re.MULTILINE,
 )
 
 
 def test_every_row_is_read() -> None:
-    page = (ROOT / "docs" / "reference" / "limits.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "reference" / "limits.md").read_text()
     assert len(ROWS) == sum(line.startswith("| ") for line in page.splitlines()) - 1
 
 

@@ -13,7 +13,7 @@ _FENCED = re.compile(r"^ *```.*?^ *```", re.DOTALL | re.MULTILINE)
 
 
 def prose(page: Path) -> str:
-    return _FENCED.sub("", page.read_text(encoding="utf-8"))
+    return _FENCED.sub("", page.read_text())
 
 
 def links(page: Path) -> list[tuple[Path, str]]:
@@ -41,7 +41,7 @@ def test_the_index_lists_every_page_or_its_folder() -> None:
 
 
 def test_every_page_that_the_program_names_exists() -> None:
-    sources = (path.read_text(encoding="utf-8") for path in (ROOT / "src").rglob("*.py"))
+    sources = (path.read_text() for path in (ROOT / "src").rglob("*.py"))
     named = {name for text in sources for name in re.findall(r"\bdocs/[\w/-]+\.md\b", text)}
     assert len(named) > 5
     assert [name for name in sorted(named) if not (ROOT / name).is_file()] == []

@@ -8,7 +8,7 @@ import yaml
 from backstay.backups.agent.metrics import METRICS
 
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
-PAGE = (REFERENCE / "metrics.md").read_text(encoding="utf-8")
+PAGE = (REFERENCE / "metrics.md").read_text()
 RULES = REFERENCE / "prometheus-rules.yaml"
 
 
@@ -20,7 +20,7 @@ def test_the_table_is_the_codes_own() -> None:
 def test_every_metric_that_is_spoken_of_exists() -> None:
     known = {each.name for each in METRICS}
     assert set(re.findall(r"backstay_\w+", PAGE)) <= known
-    groups = yaml.safe_load(RULES.read_text(encoding="utf-8"))["groups"]
+    groups = yaml.safe_load(RULES.read_text())["groups"]
     rules = [rule for group in groups for rule in group["rules"]]
     assert len({rule["alert"] for rule in rules}) == len(rules)
     for rule in rules:

@@ -22,7 +22,7 @@ def parsed() -> dict[Path, list[ast.keyword | ast.JoinedStr]]:
     """What a message can be in, by file."""
     wanted = (ast.keyword, ast.JoinedStr)
     return {
-        path: [node for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))) if isinstance(node, wanted)]
+        path: [node for node in ast.walk(ast.parse(path.read_text())) if isinstance(node, wanted)]
         for path in SOURCE.rglob("*.py")
     }
 

@@ -37,7 +37,7 @@ LABS = SOURCE / "lab"
 
 @cache
 def sources() -> dict[Path, str]:
-    return {path: path.read_text(encoding="utf-8") for path in SOURCE.rglob("*.py")}
+    return {path: path.read_text() for path in SOURCE.rglob("*.py")}
 
 
 @cache
@@ -84,7 +84,7 @@ def texts() -> Iterator[tuple[str, str]]:
                 text = "".join(str(part.value) if isinstance(part, ast.Constant) else "{}" for part in parts)
                 yield f"{path.relative_to(SOURCE)}:{node.lineno}", text
     for path in (*SOURCE.rglob("*.html"), *SOURCE.rglob("*.js"), *(ROOT / "deploy").rglob("NOTES.txt")):
-        yield path.name, path.read_text(encoding="utf-8")
+        yield path.name, path.read_text()
 
 
 def harmful_in(text: str) -> list[str]:

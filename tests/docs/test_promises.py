@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.docs.named_tests import require_test
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "docs" / "promises.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs" / "promises.md").read_text()
 PROMISES = re.findall(r"^### P(\d+): .+\n\n((?:\* `.+`\n)+)", PAGE, re.MULTILINE)
 ALL = range(1, 28)
 

@@ -26,7 +26,7 @@ from tests.support.console.console_pages import follow
 from tests.support.console.console_server import served
 from tests.support.kubernetes.small_api_server import small_api_server
 
-README = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
+README = (Path(__file__).parents[2] / "README.md").read_text()
 BLOCK = README.partition("```sh\n")[2].partition("```")[0]
 COMMANDS = re.findall(r"^sudo backstay .*", BLOCK, re.MULTILINE)
 ELSEWHERE = ("console", "kube shell", "kube restore", "doctor", "recover")
@@ -162,5 +162,5 @@ def test_on_day_30_only_an_older_backup_asks_for_the_key(
 
 def test_the_readme_shows_real_lines_of_the_demo() -> None:
     shown = textwrap.dedent(README[README.index("    $ backstay status") :].partition("\n\n")[0])
-    screens = (Path(__file__).parent / "screens/demo.txt").read_text(encoding="utf-8").split("\n\n")
+    screens = (Path(__file__).parent / "screens/demo.txt").read_text().split("\n\n")
     assert any(re.fullmatch(".+".join(map(re.escape, screen.split("#"))), shown) for screen in screens)

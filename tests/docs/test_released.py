@@ -68,7 +68,7 @@ def test_scripts_find_the_exit_status_and_the_fields_that_they_know(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    promised = json.loads(released_session.FILE.read_text(encoding="utf-8"))
+    promised = json.loads(released_session.FILE.read_text())
     today = released_session.outputs(promised, tmp_path)
     problems = [
         f"{line}: {each}" for line, was in promised.items() for each in released_session.missed(was, today[line])

@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.support.samples.crypto_vectors import DOCUMENT, PUBLIC, SEALED, SECRET
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGE = (ROOT / "docs" / "formats" / "repository.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs" / "formats" / "repository.md").read_text()
 
 
 def test_the_vectors_of_the_page_are_those_that_the_tests_hold() -> None:

@@ -9,7 +9,7 @@ PAGE = Path(__file__).parents[2] / "docs/guide/serve.md"
 
 
 def test_a_store_is_backed_up_lost_and_brought_back_in_ten_commands() -> None:
-    block = PAGE.read_text(encoding="utf-8").partition("```sh\n")[2].partition("```")[0]
+    block = PAGE.read_text().partition("```sh\n")[2].partition("```")[0]
     lines = [line.partition("#")[0].strip() for line in block.splitlines()]
     assert len(lines) <= 10
     with new_workstation() as workstation:

@@ -9,7 +9,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 _PYTHON = re.compile(r"^```python\n(.*?)^```$", re.DOTALL | re.MULTILINE)
-BLOCKS = _PYTHON.findall((ROOT / "docs/guide/testing.md").read_text(encoding="utf-8"))
+BLOCKS = _PYTHON.findall((ROOT / "docs/guide/testing.md").read_text())
 
 pytest_plugins = ["pytester"]
 

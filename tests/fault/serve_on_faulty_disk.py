@@ -47,7 +47,7 @@ def _break(step: str, number: int, error: int) -> None:
 
 def _is_ready() -> bool:
     """Whether the log, which is standard error, says so already."""
-    return READY in Path(f"/proc/self/fd/{sys.stderr.fileno()}").read_text(encoding="utf-8", errors="replace")
+    return READY in Path(f"/proc/self/fd/{sys.stderr.fileno()}").read_text(errors="replace")
 
 
 if __name__ == "__main__":

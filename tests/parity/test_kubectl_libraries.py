@@ -14,7 +14,7 @@ DATA = Path(__file__).resolve().parents[1] / "data" / "kubectl"
 
 
 def lines(name: str) -> Iterator[dict[str, Any]]:
-    with (DATA / name).open(encoding="utf-8") as file:
+    with (DATA / name).open() as file:
         yield from map(json.loads, file)
 
 

@@ -46,7 +46,7 @@ def test_every_table_is_kubectls_own(name: str) -> None:
 
 def test_tables_of_every_kind_are_kubectls_own_wide_and_narrow() -> None:
     wrong, kinds = [], set()
-    with (ROOT.parent / "kubectl" / "tables.jsonl").open(encoding="utf-8") as file:
+    with (ROOT.parent / "kubectl" / "tables.jsonl").open() as file:
         for each in map(json.loads, file):
             ours = drawn("k1.37.2", each["arguments"], datetime.fromisoformat(each["printedAt"]))
             kinds.add(each["arguments"][0])
@@ -78,4 +78,4 @@ def test_every_yaml_is_kubectls_own(name: str) -> None:
 def test_awkward_strings_are_written_as_kubectl_writes_them() -> None:
     values = json.loads((ROOT / "kubectl-strings" / "values.json").read_bytes())
     shown = yaml_of({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "x"}, "data": values})
-    assert shown == (ROOT / "kubectl-strings" / "expected.yaml").read_text("utf-8")
+    assert shown == (ROOT / "kubectl-strings" / "expected.yaml").read_text()

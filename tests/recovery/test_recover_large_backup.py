@@ -117,7 +117,7 @@ def test_damage_that_shows_after_the_confirmation_leads_to_a_new_plan(host: Prot
 
 def keep_changes(host: ProtectedHost) -> None:
     """Let the timer make a backup, whose changes its later runs save."""
-    with host.config.open("a", encoding="utf-8") as config:
+    with host.config.open("a") as config:
         config.write('keep_changes = "7d"\nwatch = false\n')
     host.run("run", "--now")
 

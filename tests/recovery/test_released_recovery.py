@@ -41,7 +41,7 @@ def test_a_recovery_of_the_released_commit_is_finished_and_taken_back(
             "PEER_PORT": plane.ports.peer,
             '"snapshot_size":32800': f'"snapshot_size":{snapshot.stat().st_size}',
         }
-        text = "".join(JOURNAL.read_text(encoding="utf-8").splitlines(keepends=True)[:steps])
+        text = "".join(JOURNAL.read_text().splitlines(keepends=True)[:steps])
         for word, here in words.items():
             text = text.replace(word, str(here))
         place = plane.path(f"{DIRECTORY}/20261223T164846Z")

@@ -340,9 +340,9 @@ def test_sftp_speaks_only_to_a_server_it_knows(sftp_server: SftpServer, tmp_path
             store.close()
 
     assert code(first_call) == "storage-host-unknown"
-    known.write_text("", encoding="utf-8")
+    known.write_text("")
     assert code(first_call) == "storage-host-unknown"
-    known.write_text(sftp_server.known_hosts.read_text(encoding="utf-8"), encoding="utf-8")
+    known.write_text(sftp_server.known_hosts.read_text())
     assert first_call() == []
 
 

@@ -188,6 +188,6 @@ class Guest:
     def _answer(self, number: int, status: int, out: str, err: str) -> None:
         script, answer = self._waiting.pop(number)
         result = Result(script[:2000], status, out, err)
-        with (self.place / "commands.log").open("a", encoding="utf-8") as log:
+        with (self.place / "commands.log").open("a") as log:
             log.write(f"{result} after {time.monotonic() - self._begun:.0f} s\n")
         answer.set_result(result)

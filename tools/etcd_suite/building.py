@@ -65,7 +65,7 @@ class Suite:
 
 def suite() -> Suite:
     """The pinned suite at its place in the cache, compiled or not."""
-    text = (HERE / "go" / "go.mod").read_text(encoding="utf-8")
+    text = (HERE / "go" / "go.mod").read_text()
     found = re.search(rf"{re.escape(MODULE)} v(\S+)", text)
     if found is None:
         raise CannotBuild(f"tools/etcd_suite/go/go.mod does not name {MODULE}")
@@ -90,7 +90,7 @@ def build(wanted: Suite, say: Callable[[str], None]) -> None:
             module = scratch / form
             shutil.copytree(HERE / "go", module)
             if form == "one-member":
-                with (module / "go.mod").open("a", encoding="utf-8") as text:
+                with (module / "go.mod").open("a") as text:
                     text.write(f"\nreplace {MODULE} => {copy}\n")
             for package in (package for package, form_of in PROGRAMS if form_of == form):
                 if not wanted.binary(package, form).is_file():
@@ -118,10 +118,10 @@ def give_one_member(copy: Path) -> None:
     """Change the defaults of a copy of the module; raises `CannotBuild` when the module says them otherwise."""
     for name, (pattern, replacement) in CHANGES.items():
         path = copy / name
-        text, count = re.subn(pattern, replacement, path.read_text(encoding="utf-8"))
+        text, count = re.subn(pattern, replacement, path.read_text())
         if count == 0:
             raise CannotBuild(f"{name} of the module no longer says what the one-member form changes")
-        path.write_text(text, encoding="utf-8")
+        path.write_text(text)
 
 
 def compile_tests(module: Path, package: str, target: Path) -> None:

@@ -225,7 +225,7 @@ def end_leftovers(starts: Iterable[Start]) -> None:
 def load(path: Path) -> dict[str, Result]:
     """Results from a file; none when there is no file."""
     try:
-        document = json.loads(path.read_text(encoding="utf-8"))
+        document = json.loads(path.read_text())
     except FileNotFoundError:
         return {}
     return {
@@ -244,7 +244,7 @@ def save(path: Path, results: Mapping[str, Result]) -> None:
         for test, result in results.items()
     }
     unfinished = path.with_suffix(".unfinished")
-    unfinished.write_text(json.dumps(document, indent=1), encoding="utf-8")
+    unfinished.write_text(json.dumps(document, indent=1))
     unfinished.rename(path)
 
 

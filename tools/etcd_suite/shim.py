@@ -62,7 +62,7 @@ def members_of(words: Sequence[str]) -> int:
 def _line_of(path: str, key: str) -> str:
     """The value of a line of a configuration file; empty when there is none."""
     try:
-        lines = Path(path).read_text(encoding="utf-8", errors="replace").splitlines()
+        lines = Path(path).read_text(errors="replace").splitlines()
     except OSError:
         return ""
     for line in lines:
@@ -74,7 +74,7 @@ def _line_of(path: str, key: str) -> str:
 
 def main(arguments: list[str]) -> None:
     """Choose, write it down, become it."""
-    settings = json.loads(Path(arguments[0]).read_text(encoding="utf-8"))
+    settings = json.loads(Path(arguments[0]).read_text())
     words = arguments[1:]
     members = members_of(words)
     own = settings["own"] if members == 1 else None
@@ -86,7 +86,7 @@ def main(arguments: list[str]) -> None:
             "server": "backstay" if own else "etcd",
             "words": words,
         }
-        with Path(settings["journal"]).open("a", encoding="utf-8") as journal:
+        with Path(settings["journal"]).open("a") as journal:
             journal.write(json.dumps(entry) + "\n")
     command = [*own, *words] if own else [settings["etcd"], *words]
     os.execv(command[0], command)

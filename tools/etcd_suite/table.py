@@ -150,10 +150,10 @@ def reason(result: Result) -> str:
 
 def write(report: Report) -> None:
     """Put the table between the two marks of docs/compatibility-tests.md."""
-    text = DOCUMENT.read_text(encoding="utf-8")
+    text = DOCUMENT.read_text()
     before, _, rest = text.partition(BEGIN)
     _, _, after = rest.partition(END)
-    DOCUMENT.write_text(f"{before}{BEGIN}\n\n{render(report)}\n{END}{after}", encoding="utf-8")
+    DOCUMENT.write_text(f"{before}{BEGIN}\n\n{render(report)}\n{END}{after}")
 
 
 def render(report: Report) -> str:

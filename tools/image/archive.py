@@ -76,5 +76,5 @@ def write_archive(target: Path, tree: Path, machine: str) -> None:
 
 def _write(path: Path, text: str, *, mode: int = 0o644) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(text, encoding="utf-8")
+    path.write_text(text)
     os.chmod(path, mode)

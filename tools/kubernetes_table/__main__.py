@@ -30,15 +30,13 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--check", action="store_true", help="compare with the shipped table, write nothing")
     chosen = parser.parse_args(arguments)
     if chosen.fields is not None:
-        text = table_text(json.loads(chosen.fields.read_text("utf-8")))
+        text = table_text(json.loads(chosen.fields.read_text()))
         if chosen.check:
-            return _report(
-                [] if text == TABLE.read_text("utf-8") else [f"{TABLE.name} is not what {chosen.fields} makes"]
-            )
-        TABLE.write_text(text, encoding="utf-8")
+            return _report([] if text == TABLE.read_text() else [f"{TABLE.name} is not what {chosen.fields} makes"])
+        TABLE.write_text(text)
         return 0
     if chosen.openshift is not None:
-        OPENSHIFT.write_text(table_text(merge({str(OLDEST): read_release([chosen.openshift])})), encoding="utf-8")
+        OPENSHIFT.write_text(table_text(merge({str(OLDEST): read_release([chosen.openshift])})))
         return 0
     found = {release: read_release(directories) for release, directories in releases(chosen.modules).items()}
     if not found:
@@ -46,7 +44,7 @@ def main(arguments: list[str]) -> int:
     if chosen.check:
         table = shipped_table()
         return _report([line for release, fields in found.items() for line in disagreements(table, release, fields)])
-    TABLE.write_text(table_text(merge(found)), encoding="utf-8")
+    TABLE.write_text(table_text(merge(found)))
     print(f"wrote {TABLE.name} from {', '.join(found)}")
     return 0
 

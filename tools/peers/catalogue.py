@@ -122,7 +122,7 @@ def release_of(entry: Mapping[str, Any]) -> PeerRelease:
 
 def wanted() -> tuple[PeerRelease, ...]:
     """The releases of this project's versions file."""
-    return parse(VERSIONS_FILE.read_text(encoding="utf-8"))
+    return parse(VERSIONS_FILE.read_text())
 
 
 def cache_directory(environment: Mapping[str, str] = os.environ) -> Path:
@@ -204,14 +204,14 @@ def write_report(cache: Path, results: list[Installed]) -> None:
     """Keep what an installation found, for the tests' summary."""
     body = {"peers": [{"version": r.key, "ready": r.ready, "reason": r.reason} for r in results]}
     partial = cache / f".report.{os.getpid()}"
-    partial.write_text(json.dumps(body, indent=2) + "\n", encoding="utf-8")
+    partial.write_text(json.dumps(body, indent=2) + "\n")
     partial.replace(cache / "report.json")
 
 
 def recorded_reasons(cache: Path) -> dict[str, str]:
     """key -> why the last installation could not provide it; empty when none ran or its report is unreadable."""
     try:
-        report = json.loads((cache / "report.json").read_text(encoding="utf-8"))
+        report = json.loads((cache / "report.json").read_text())
         return {str(peer["version"]): str(peer["reason"]) for peer in report["peers"] if not peer["ready"]}
     except OSError, ValueError, KeyError, TypeError:
         return {}

@@ -62,7 +62,7 @@ def download_debian(names: list[str], scratch: Path, *, architecture: str = "", 
     if architecture:
         options += ["-o", f"APT::Architecture={architecture}", "-o", f"APT::Architectures={architecture}"]
     if suite:
-        (scratch / "sources.list").write_text(_DEBIAN.format(suite), encoding="utf-8")
+        (scratch / "sources.list").write_text(_DEBIAN.format(suite))
         options += ["-o", f"Dir::Etc::SourceList={scratch / 'sources.list'}", "-o", "Dir::Etc::SourceParts=-"]
     try:
         if architecture or suite:
@@ -124,9 +124,7 @@ def from_python(release: PeerRelease, scratch: Path) -> Path:
     run([*install, "--target", str(root / "site"), "--require-hashes", "-r", str(lock)], scratch, FETCH_SECONDS)
     (program,) = release.programs
     python = Path(sys.executable).resolve()  # the one below a virtual environment, which comes and goes
-    (root / program).write_text(
-        f'#!/bin/sh\nPYTHONPATH="$(dirname "$0")/site" exec "{python}" -S "$@"\n', encoding="utf-8"
-    )
+    (root / program).write_text(f'#!/bin/sh\nPYTHONPATH="$(dirname "$0")/site" exec "{python}" -S "$@"\n')
     return root
 
 
@@ -145,7 +143,7 @@ def from_npm(release: PeerRelease, scratch: Path) -> Path:
     start = f'exec node "$(dirname "$0")/node_modules/.bin/{release.requirement}" "$@"'
     if release.requirement.endswith(".js"):
         start = f'exec cat "$(dirname "$0")/node_modules/{release.requirement}"'
-    (root / program).write_text(f"#!/bin/sh\n{start}\n", encoding="utf-8")
+    (root / program).write_text(f"#!/bin/sh\n{start}\n")
     return root
 
 
@@ -168,7 +166,7 @@ def go_packages(module: Path) -> list[str]:
     """The programs of a module: what its `tools.go` imports; the module itself where it is a program of ours."""
     if not (module / "tools.go").exists():
         return ["."]
-    return re.findall(r'^\s*_ "([^"]+)"', (module / "tools.go").read_text(encoding="utf-8"), re.MULTILINE)
+    return re.findall(r'^\s*_ "([^"]+)"', (module / "tools.go").read_text(), re.MULTILINE)
 
 
 def check_sum(release: PeerRelease, archive: Path) -> None:

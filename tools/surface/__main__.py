@@ -14,7 +14,7 @@ def main(arguments: list[str]) -> int:
     for problem in problems:
         print(problem)
     if not problems and "--write" in arguments:
-        released.FILE.write_text(released.written(today), encoding="utf-8")
+        released.FILE.write_text(released.written(today))
         print(f"wrote {released.FILE.name}")
     return 1 if problems else 0
 

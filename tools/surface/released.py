@@ -20,7 +20,7 @@ STANDINGS = [each.value for each in (FlagSupport.REFUSED, FlagSupport.ACCEPTED, 
 
 def read(path: Path = FILE) -> dict[str, Part]:
     """The list; empty before the first release."""
-    return tomllib.loads(path.read_text(encoding="utf-8")) if path.exists() else {}
+    return tomllib.loads(path.read_text()) if path.exists() else {}
 
 
 def written(surface: Mapping[str, Part]) -> str:

@@ -18,7 +18,7 @@ from backstay.text.values import size_text
 
 def static(name: str) -> str:
     """A file of `files/` as text."""
-    return files("backstay.console").joinpath("files", name).read_text(encoding="utf-8")
+    return files("backstay.console").joinpath("files", name).read_text()
 
 
 def filled(template: str, values: dict[str, Any]) -> bytes:

@@ -47,7 +47,7 @@ def _group(root: Path, name: str) -> int | None:
 def _rows(path: Path, fields: int) -> list[list[str]]:
     """Rows like `etcd:x:998:998:...` with valid ids."""
     try:
-        rows = [line.split(":") for line in path.read_text(encoding="utf-8", errors="replace").splitlines()]
+        rows = [line.split(":") for line in path.read_text(errors="replace").splitlines()]
     except OSError:
         return []
     return [row for row in rows if len(row) >= fields and all(field.isdigit() for field in row[2:fields])]

@@ -74,7 +74,7 @@ def guard_unit(files: HostFiles, unit: str, name: str, peer_urls: Iterable[str],
     wanted = {MEMBERS: ",".join(f"{name}={url}" for url in peer_urls), STATE: EXISTING}
     drop_in, unit_file = guard_file(files, unit), _unit_file(files, unit)
     if drop_in.name != DROP_IN:
-        rewrite(disk, drop_in, _with_settings(drop_in.read_text(encoding="utf-8"), wanted).encode())
+        rewrite(disk, drop_in, _with_settings(drop_in.read_text(), wanted).encode())
         return
     drop_in.unlink(missing_ok=True)  # remove an earlier guard, because the new guard depends on the settings without it
     if _is_guarded(files, unit_file, wanted):

@@ -195,7 +195,7 @@ class LocalHost:
         resolved = str(path.resolve())
         best = ("/", "")
         try:
-            rows = (self._proc / "mounts").read_text(encoding="utf-8", errors="replace").splitlines()
+            rows = (self._proc / "mounts").read_text(errors="replace").splitlines()
         except OSError:
             return best
         for row in rows:

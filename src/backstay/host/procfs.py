@@ -215,7 +215,7 @@ def is_running(proc: Path, pid: int) -> bool:
 
 def user_ids(entry: Path) -> set[int]:
     """The real, effective, saved and file system uid of the process whose directory is `entry`. Raises `OSError`."""
-    rows = (entry / "status").read_text(encoding="utf-8", errors="replace").split("\n")
+    rows = (entry / "status").read_text(errors="replace").split("\n")
     return {int(word) for row in rows if row.startswith("Uid:") for word in row.split()[1:]}
 
 
@@ -255,7 +255,7 @@ def _pids(proc: Path) -> list[int]:
 
 def _name_state_and_start(entry: Path) -> tuple[str, str, float]:
     """The short name, the letter of the state, and the start in seconds after boot."""
-    name = (entry / "comm").read_text(encoding="utf-8", errors="replace").rstrip("\n")
+    name = (entry / "comm").read_text(errors="replace").rstrip("\n")
     fields = _stat_fields(entry)
     return name, fields[0], int(fields[19]) / os.sysconf("SC_CLK_TCK")
 
@@ -276,7 +276,7 @@ def _pod_of(entry: Path) -> str:
 
 def _last_in_cgroup(entry: Path, pattern: re.Pattern[str]) -> str:
     try:
-        found = pattern.findall((entry / "cgroup").read_text(encoding="utf-8", errors="replace"))
+        found = pattern.findall((entry / "cgroup").read_text(errors="replace"))
     except OSError:
         return ""
     return found[-1] if found else ""
@@ -284,7 +284,7 @@ def _last_in_cgroup(entry: Path, pattern: re.Pattern[str]) -> str:
 
 def _stat_fields(entry: Path) -> list[str]:
     """The fields of `stat` after the name of the process, which may contain spaces and parentheses."""
-    text = (entry / "stat").read_text(encoding="utf-8", errors="replace")
+    text = (entry / "stat").read_text(errors="replace")
     return text.rpartition(")")[2].split()
 
 

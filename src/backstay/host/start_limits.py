@@ -44,7 +44,7 @@ def without_probes(manifest: str) -> str:
 def is_without_probes(path: Path) -> bool:
     """Whether the manifest at `path` was written by `without_probes`."""
     try:
-        return path.read_text(encoding="utf-8").startswith(MARK)
+        return path.read_text().startswith(MARK)
     except OSError, ValueError:
         return False
 

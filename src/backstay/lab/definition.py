@@ -106,7 +106,7 @@ class Lab:
 
     def solution(self, tools: str) -> str:
         """The reference solution with etcd's tools or with backstay's."""
-        return (_FOLDER / self.name / f"{tools}.sh").read_text(encoding="utf-8")
+        return (_FOLDER / self.name / f"{tools}.sh").read_text()
 
 
 def name_of(typed: str) -> str:
@@ -118,7 +118,7 @@ def words_of(name: str) -> Words:
     """The texts of a lab, without loading its code. Raises `LabUnknown`."""
     if name not in NAMES:
         raise errors.LabUnknown(f"the lab {name!r} does not exist", next_step=f"the labs are {', '.join(NAMES)}")
-    content = tomllib.loads((_FOLDER / name / "words.toml").read_text(encoding="utf-8"))
+    content = tomllib.loads((_FOLDER / name / "words.toml").read_text())
     return Words(**{**content, "name": name, "hints": tuple(content["hints"])})
 
 

@@ -61,6 +61,6 @@ def other_administrator(host: Host) -> errors.BackstayError:
     """The error for whoever finds `ADMINISTRATOR` locked."""
     return errors.RecoveryUnfinished(
         "another command with --hosts or --statefulset is working on this host",
-        why=host.path(ADMINISTRATOR).read_text(encoding="utf-8", errors="replace"),
+        why=host.path(ADMINISTRATOR).read_text(errors="replace"),
         next_step="wait until that command has ended. If its machine is lost, this host is free again within a minute",
     )

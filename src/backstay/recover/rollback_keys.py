@@ -36,7 +36,7 @@ class RollbackKeyFile:
     def read(self, present: HostKeys) -> HostKeys:
         """The keys that the rollback puts back, or else the `present` ones."""
         kept = self._kept(present.path) if present.path else None
-        return present if kept is None else replace(present, text=kept.read_text(encoding="utf-8", errors="replace"))
+        return present if kept is None else replace(present, text=kept.read_text(errors="replace"))
 
     def write(self, keys: KeyPlan, disk: Disk) -> None:
         """Store the planned text, if there is one, and keep the former file beside the journal."""

@@ -48,7 +48,7 @@ def lock_host(session: Session, administrator: str) -> None:
 def announce(session: Session, text: str) -> None:
     """Runs on the host: leave `text` for anybody whom the lock refuses."""
     with contextlib.suppress(OSError):
-        session.host.path(ADMINISTRATOR).write_text(text, encoding="utf-8", errors="replace")
+        session.host.path(ADMINISTRATOR).write_text(text, errors="replace")
 
 
 def _open(path: Path, lifetime: ExitStack) -> int:

@@ -77,6 +77,6 @@ def _figures(file: Path) -> dict[str, int]:
 
 def _text(file: Path) -> str:
     try:
-        return file.read_text(encoding="utf-8", errors="replace")
+        return file.read_text(errors="replace")
     except OSError:
         return ""

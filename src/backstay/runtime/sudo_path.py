@@ -28,7 +28,7 @@ def _searches_local_programs(root: str) -> bool:
     try:
         included = sorted(os.listdir(directory)) if os.path.isdir(directory) else []
         for name in (root + _SUDOERS, *(f"{directory}/{name}" for name in included if "." not in name)):
-            with open(name, encoding="utf-8", errors="replace") as file:
+            with open(name, errors="replace") as file:
                 path = (path, *_SECURE_PATH.findall(file.read()))[-1]
     except FileNotFoundError:
         return True  # there is no sudo

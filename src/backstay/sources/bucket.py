@@ -39,7 +39,7 @@ class BucketFile:
         progress.begin(f"downloading {path.name}", size)
         with translated(path):
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            (directory / ADDRESS_FILE).write_text(self.typed, encoding="utf-8")
+            (directory / ADDRESS_FILE).write_text(self.typed)
             # One byte more than expected shows that the object has grown.
             chunks = self.store.get(self.blob.name, length=size + 1 if length is None else size)
             with open(path, "wb", buffering=0, opener=_private) as file, closing(chunks):

@@ -52,7 +52,7 @@ def pseudo_terminal(screen: TextIO) -> Iterator[TextIO]:
 
     reader = threading.Thread(target=read, daemon=True)
     reader.start()
-    with open(ours, "rb"), open(theirs, "w", encoding="utf-8", buffering=1) as stream:
+    with open(ours, "rb"), open(theirs, "w", buffering=1) as stream:
         try:
             yield stream
         finally:

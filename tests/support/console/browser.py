@@ -198,7 +198,7 @@ class Page:
         while (found := self._browser.wait_for("Browser.downloadProgress", "")["params"])["state"] == "inProgress":
             pass
         assert found["state"] == "completed"
-        return (directory / str(found["guid"])).read_text(encoding="utf-8")
+        return (directory / str(found["guid"])).read_text()
 
     @property
     def text(self) -> str:

@@ -47,7 +47,7 @@ class Recorder:
     """Measures where the tests run, and adds up where the reports arrive."""
 
     def __init__(self, path: str | None) -> None:
-        self._file = open(path, "w", buffering=1, encoding="utf-8") if path else None  # noqa: SIM115
+        self._file = open(path, "w", buffering=1) if path else None  # noqa: SIM115
         self._new: list[Cost] = []
         self._all: list[Cost] = []
 

@@ -16,7 +16,7 @@ _ROOTS = tuple(f"{_PLACE}/{name}/" for name in sys.argv[-1].removeprefix("--host
 
 def _note(path: object) -> None:
     if isinstance(path, str | os.PathLike) and str(path).startswith(_ROOTS):
-        with open(f"{_PLACE}/laptop.trespassed", "a", encoding="utf-8") as notes:
+        with open(f"{_PLACE}/laptop.trespassed", "a") as notes:
             notes.write(f"{path}\n{''.join(traceback.format_stack(limit=8))}")
 
 

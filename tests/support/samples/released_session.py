@@ -90,7 +90,7 @@ def prepared(root: Path, etcd: Etcd) -> dict[str, str]:
     cluster.put(b"/registry/pods/shop/web-1", cluster.live()[b"/registry/pods/shop/web-1"].replace(b"web-1", b"web-2"))
     cluster.delete(b"/registry/services/specs/shop/web")
     cluster.file(root / "tuesday.db")
-    (root / "backstay.toml").write_text(CONFIGURATION.format(root=root, endpoint=etcd.endpoint), encoding="utf-8")
+    (root / "backstay.toml").write_text(CONFIGURATION.format(root=root, endpoint=etcd.endpoint))
     return {
         "HOME": str(root),
         "TMPDIR": str(root),
@@ -142,13 +142,13 @@ def missed(released: Any, today: Any, path: str = "") -> Iterator[str]:
 
 def main(directory: Path) -> None:
     """Describe every line as it is now; refused if that would take back something that was released."""
-    released = json.loads(FILE.read_text(encoding="utf-8"))
+    released = json.loads(FILE.read_text())
     os.chdir(directory)
     today = outputs(released, directory)
     if gone := [f"{line}: {each}" for line, kept in released.items() for each in missed(kept, today[line])]:
         raise SystemExit("\n".join(gone))
     lines = (f"{json.dumps(line)}: {json.dumps(today[line])}" for line in released)
-    FILE.write_text("{\n" + ",\n".join(lines) + "\n}\n", encoding="utf-8")
+    FILE.write_text("{\n" + ",\n".join(lines) + "\n}\n")
 
 
 if __name__ == "__main__":

@@ -346,7 +346,7 @@ class SftpServer(LoopbackServer):
 
     def command(self) -> Sequence[str | Path]:
         public = self.host_key.export_public_key().decode().strip()
-        self.known_hosts.write_text(f"[127.0.0.1]:{self.port} {public}\n", encoding="utf-8")
+        self.known_hosts.write_text(f"[127.0.0.1]:{self.port} {public}\n")
         options = {
             "ListenAddress": f"127.0.0.1:{self.port}",
             "HostKey": self.home / "host_key",

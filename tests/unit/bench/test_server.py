@@ -25,8 +25,8 @@ def measured(path: Path) -> Record:
 def test_an_interrupted_run_goes_on_where_it_was(tmp_path: Path) -> None:
     path = tmp_path / "run.jsonl"
     record = measured(path)
-    cut = path.read_text(encoding="utf-8")[:-20]
-    path.write_text(cut, encoding="utf-8")
+    cut = path.read_text()[:-20]
+    path.write_text(cut)
     again = Record.go_on(path)
     assert again is not None and again.wish == WISH
     assert again.has(0, "theirs", ["start"]) and not again.has(1, "theirs", ["start"])

@@ -180,9 +180,9 @@ def test_google_uses_the_settings_of_its_own_tools(tmp_path: Path) -> None:
     assert store.features().synced_on_return is Answer.YES
     login = tmp_path / "login.json"
     person = {"type": "authorized_user", "client_id": "i", "client_secret": "s", "refresh_token": "t"}
-    login.write_text(json.dumps(person), encoding="utf-8")
+    login.write_text(json.dumps(person))
     assert isinstance(open_store("gs://bucket", {"GOOGLE_APPLICATION_CREDENTIALS": str(login)}), GcsBlobStore)
-    login.write_text('{"type": "sesame"}', encoding="utf-8")
+    login.write_text('{"type": "sesame"}')
     for file in (login, tmp_path / "absent.json"):
         with pytest.raises(errors.BackstayError) as caught:
             open_store("gs://bucket", {"GOOGLE_APPLICATION_CREDENTIALS": str(file)})

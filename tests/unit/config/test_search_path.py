@@ -10,7 +10,7 @@ from backstay.errors import BackstayError
 
 def write(path: Path) -> Path:
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text("", encoding="utf-8")
+    path.write_text("")
     return path
 
 

@@ -96,7 +96,7 @@ def reason_in(line: str, of: Facts) -> str:
 
 
 def written() -> list[tuple[str, str]]:
-    rows = (line.split("\t", 2) for line in WRITTEN.read_text(encoding="utf-8").splitlines())
+    rows = (line.split("\t", 2) for line in WRITTEN.read_text().splitlines())
     return [(code, line) for _, code, line in rows]
 
 

@@ -11,7 +11,7 @@ from tools import async_client
 
 @pytest.mark.parametrize("source", async_client.SOURCES)
 def test_each_module_is_the_twin_of_the_synchronous_one(source: str) -> None:
-    committed = async_client.twin_of(source).read_text(encoding="utf-8")
+    committed = async_client.twin_of(source).read_text()
     assert code(committed) == code(async_client.text(source)), "run `python -m tools.async_client`"
 
 

@@ -50,7 +50,7 @@ def test_files_that_the_api_server_accepts_are_read(name: str, tmp_path: Path) -
 
 @pytest.mark.parametrize("name", ["2024-12-10", "12:30:45", "a:b", "\u201ckey\u201d", "1,000"])
 def test_a_name_is_the_text_that_go_takes_it_for(name: str, tmp_path: Path) -> None:
-    (tmp_path / "encryption.yaml").write_text(PLAIN.replace("key1", name), encoding="utf-8")
+    (tmp_path / "encryption.yaml").write_text(PLAIN.replace("key1", name))
     found = decryption_of(tmp_path / "encryption.yaml")
     assert found is not None
     assert found.providers("secrets")[0].names == (f"k8s:enc:aescbc:v1:{name}",)
@@ -61,7 +61,7 @@ def test_a_name_is_the_text_that_go_takes_it_for(name: str, tmp_path: Path) -> N
     ["name: 'a:b', endpoint: 'unix:/run/k.sock'", "apiVersion: v2, name: a, endpoint: 'unix:///@k', timeout: 1m30s"],
 )
 def test_a_plugin_is_named_as_the_api_server_takes_it(kms: str, tmp_path: Path) -> None:
-    (tmp_path / "encryption.yaml").write_text(PLAIN.replace("- identity", KMS.format(kms)), encoding="utf-8")
+    (tmp_path / "encryption.yaml").write_text(PLAIN.replace("- identity", KMS.format(kms)))
     assert decryption_of(tmp_path / "encryption.yaml") is not None
 
 
@@ -88,7 +88,7 @@ REFUSED: dict[str, tuple[str, str, int, str]] = {
 def test_files_that_the_api_server_refuses_are_refused_with_line_and_cause(name: str, tmp_path: Path) -> None:
     old, new, line, cause = REFUSED[name]
     path = tmp_path / "encryption.yaml"
-    path.write_text(PLAIN.replace(old, new, 1), encoding="utf-8")
+    path.write_text(PLAIN.replace(old, new, 1))
     with pytest.raises(BackstayError) as raised:
         decryption_of(path)
     assert isinstance(raised.value, errors.EncryptionConfigInvalid)

@@ -12,7 +12,7 @@ SLASH = "/"  # a path written out here would break the rule that it tests
 def breaches(tmp_path: Path, path: str, text: str) -> list[str]:
     """What the rules say of one file with this text."""
     (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
-    (tmp_path / path).write_text(text, encoding="utf-8")
+    (tmp_path / path).write_text(text)
     return [str(breach) for breach in check_house.check_file(tmp_path, path)]
 
 
@@ -108,7 +108,7 @@ def test_a_definition_that_nothing_names_is_found(tmp_path: Path) -> None:
     files = [f"src/backstay/{name}" for name in sources]
     (tmp_path / "src" / "backstay").mkdir(parents=True)
     for path, text in zip(files, sources.values(), strict=True):
-        (tmp_path / path).write_text(text, encoding="utf-8")
+        (tmp_path / path).write_text(text)
     (breach,) = check_house.check_unnamed(tmp_path, files)
     assert (breach.path, breach.line) == ("src/backstay/used.py", 5)
 
@@ -117,7 +117,7 @@ def circles(tmp_path: Path, **modules: str) -> list[str]:
     """What the rules say of the imports of these modules."""
     (tmp_path / "src/backstay").mkdir(parents=True)
     for name, text in modules.items():
-        (tmp_path / f"src/backstay/{name}.py").write_text(text, encoding="utf-8")
+        (tmp_path / f"src/backstay/{name}.py").write_text(text)
     files = [f"src/backstay/{name}.py" for name in modules]
     return [str(breach) for breach in check_house.check_circles(tmp_path, files)]
 
@@ -154,5 +154,5 @@ def test_a_circle_in_rust_is_refused(tmp_path: Path, code: str, is_circle: bool)
     files = {f"native/src/wire/{name}.rs": text for name, text in sources.items()}
     (tmp_path / "native/src/wire").mkdir(parents=True)
     for path, text in files.items():
-        (tmp_path / path).write_text(text, encoding="utf-8")
+        (tmp_path / path).write_text(text)
     assert bool(list(check_house.check_circles(tmp_path, list(files)))) == is_circle

@@ -24,7 +24,7 @@ from tools.suites import (
 )
 
 ROOT = Path(__file__).parents[3]
-PAGE = (ROOT / "tests/README.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "tests/README.md").read_text()
 CONFIGURATION = """\
 [pytest]
 addopts = -p tests.support.harness.suite_selection -p no:backstay -p no:cacheprovider --import-mode=importlib

@@ -28,7 +28,7 @@ def series_beside(path: Path) -> frozenset[str]:
         if other.name == path.name:
             continue
         try:
-            lines = other.read_text(encoding="utf-8", errors="replace").splitlines()
+            lines = other.read_text(errors="replace").splitlines()
         except OSError:
             continue  # deleted meanwhile, or unreadable
         found |= {line.rpartition(" ")[0] for line in lines if line.startswith("backstay_")}
@@ -59,7 +59,7 @@ def write_textfile(disk: Disk, path: Path, text: str) -> None:
 def update_textfile(disk: Disk, path: Path, change: Callable[[str], str]) -> None:
     """Replace the file with the result of `change` for its text, which is empty if it cannot be read. Raises `MetricsUnsent`."""
     try:
-        text = path.read_text(encoding="utf-8")
+        text = path.read_text()
     except OSError, ValueError:
         text = ""
     write_textfile(disk, path, change(text))

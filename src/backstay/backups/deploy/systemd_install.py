@@ -66,7 +66,7 @@ def install(units: Mapping[str, str], directory: Path, state: Path, disk: Disk) 
 
 
 def _read(path: Path) -> str | None:
-    return path.read_text(encoding="utf-8", errors="replace") if file_status.exists(path) else None
+    return path.read_text(errors="replace") if file_status.exists(path) else None
 
 
 def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:

@@ -157,5 +157,5 @@ def _read_errors(*directories: Path | None) -> Iterator[str]:
 
 def _text(path: Path) -> str:
     with contextlib.suppress(OSError, ValueError):
-        return path.read_text(encoding="utf-8")
+        return path.read_text()
     return ""

@@ -141,7 +141,7 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     if facts.revision == FIRST_REVISION:
         task = f"etcd is empty, so an API server would tell the nodes to end their Pods. Restore it before you move {moved} back"
         return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
-    copy = WriteFile.of(f"write a copy of {moved}", target, moved.read_text(encoding="utf-8"), 0o600)
+    copy = WriteFile.of(f"write a copy of {moved}", target, moved.read_text(), 0o600)
     return Repair("put the API server's manifest back", (copy, RestartPod(API_SERVER, target, is_changed=True)))
 
 
@@ -220,7 +220,7 @@ def _visible_authority(facts: Facts, etcd: Installation, server: ApiServerFacts)
         return inside, ()
     assert isinstance(server.settings, Installation)
     copy = free_name(server.settings.paths["etcd-cafile"].with_name("etcd-ca.crt"))
-    certificates = "".join(_CERTIFICATE.findall(authority.read_text(encoding="utf-8")))  # the file may have a key too
+    certificates = "".join(_CERTIFICATE.findall(authority.read_text()))  # the file may have a key too
     step = WriteFile.of(f"write a copy of {authority}", copy, certificates)
     return container.inside(files.host_path(copy)) or "", (step,)
 

@@ -208,7 +208,7 @@ class StaticPodMember(HostMember):
         if is_without_probes(self.manifest):
             return True
         parked = self._parked_manifest
-        text = without_probes(parked.read_text(encoding="utf-8")) if file_status.exists(parked) else ""
+        text = without_probes(parked.read_text()) if file_status.exists(parked) else ""
         if not text:
             return False
         copy = parked.with_name(f".{parked.name}.lent")

@@ -75,7 +75,7 @@ def _slowness(timer: Path, cluster: Cluster, access: Access) -> Finding | None:
 def _minutes_of(timer: Path) -> int | None:
     """Return the period of a timer, or None if it does not exist or an operator has given it another calendar."""
     with suppress(OSError, ValueError):
-        if (found := _PERIOD.search(timer.read_text(encoding="utf-8"))) and not os.path.exists(f"{timer}.d"):
+        if (found := _PERIOD.search(timer.read_text())) and not os.path.exists(f"{timer}.d"):
             return 60 if found[2] else int(found[1] or 1)
     return None
 

@@ -102,7 +102,7 @@ def _as_file(text: str) -> Iterator[str]:
             path = f"/proc/self/fd/{memory.fileno()}"
         except OSError:
             path = stack.enter_context(tempfile.NamedTemporaryFile()).name
-        Path(path).write_text(text, encoding="utf-8")
+        Path(path).write_text(text)
         yield path
 
 

@@ -35,7 +35,7 @@ class Question:
 
 def read_questions(section: int | None = None) -> tuple[Question, ...]:
     """All questions, or those of one section of the course."""
-    text = Path(__file__).with_name("questions.toml").read_text(encoding="utf-8")
+    text = Path(__file__).with_name("questions.toml").read_text()
     every = (
         Question(**{**entry, "accept": tuple(entry.get("accept", ()))}) for entry in tomllib.loads(text)["question"]
     )

@@ -237,7 +237,7 @@ def _with_lines(settings: Path, lines: tuple[str, ...]) -> str:
     if not lines:
         return ""
     with translated(settings):
-        before = settings.read_text(encoding="utf-8").rstrip() if file_status.exists(settings) else ""
+        before = settings.read_text().rstrip() if file_status.exists(settings) else ""
     content = "".join(f"{line}\n" for line in (before, *lines) if line)
     with contextlib.suppress(ValueError):
         if etcd_flags.of_yaml(content).keys() >= {line.partition(":")[0] for line in lines}:

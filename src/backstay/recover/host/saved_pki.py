@@ -102,7 +102,7 @@ class SavedPki:
     def read(self) -> SavedControlPlane:
         """Return the stored control plane. 0.10.0 stored neither manifests nor URLs."""
         urls = self._directory / "etcd-urls"
-        listed = urls.read_text(encoding="utf-8").split() if file_status.exists(urls) else ()
+        listed = urls.read_text().split() if file_status.exists(urls) else ()
         return SavedControlPlane(_read_tree(self._directory / "saved"), tuple(listed))
 
     def store(self, saved: SavedControlPlane) -> None:

@@ -45,7 +45,7 @@ def read_label(session: Session) -> str:
     path = session.host.path("/proc/self/attr/current")
     with translated(path):
         try:
-            return path.read_text(encoding="utf-8").strip("\0\n")
+            return path.read_text().strip("\0\n")
         except OSError as problem:
             if problem.errno not in (errno.ENOENT, errno.EINVAL):
                 raise

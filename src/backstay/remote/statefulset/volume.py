@@ -72,7 +72,7 @@ def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
     session.until_exit.enter_context(hold_open(host.root))
     flags = _flags(pod, {**session.environment, "HOSTNAME": pod.name})
     settings = PodSettings(address=pod.address, image=pod.image, flags=flags, aliases=pod.aliases)
-    host.path(FILE).write_text(json.dumps(to_json(settings)), encoding="utf-8")
+    host.path(FILE).write_text(json.dumps(to_json(settings)))
     found = discover(host.root)
     if (etcd := found.chosen) is None or etcd.data_dir is None or not etcd.name:
         raise _unsupported("; ".join(found.reasons[1:]) or "a script computes the name of the member")
@@ -144,7 +144,7 @@ def _root_password(session: Session, flags: Mapping[str, str]) -> str:
     """The password of root from Bitnami's variables; "" if there is none."""
     if file := flags.get("root-password-file"):
         with contextlib.suppress(OSError):
-            return session.host.path(file).read_text(encoding="utf-8").rstrip("\n")
+            return session.host.path(file).read_text().rstrip("\n")
     return session.environment.get("ETCD_ROOT_PASSWORD", "")
 
 

@@ -28,6 +28,6 @@ def typed(path: Path) -> str:
     """The name of `path` for a command that runs later, when a download is gone."""
     found = _DOWNLOAD.fullmatch(str(path))
     try:
-        return Path(found[1], ADDRESS_FILE).read_text(encoding="utf-8") if found else str(path)
+        return Path(found[1], ADDRESS_FILE).read_text() if found else str(path)
     except OSError, ValueError:
         return str(path)

@@ -32,7 +32,7 @@ def series(minutes: int) -> list[dict[str, str]]:
 
 def rules_without_words(directory: Path) -> Path:
     """The rules as they are but for their annotations, which promtool would compare too."""
-    rules = yaml.safe_load(RULES.read_text(encoding="utf-8"))
+    rules = yaml.safe_load(RULES.read_text())
     for rule in (rule for group in rules["groups"] for rule in group["rules"]):
         del rule["annotations"]
     path = directory / "rules.yaml"
@@ -74,7 +74,7 @@ def test_a_vanished_host_raises_an_alert_and_a_healthy_host_does_not(tmp_path: P
 
 
 def test_the_board_asks_for_metrics_that_exist_in_queries_that_prometheus_reads(tmp_path: Path) -> None:
-    board = json.loads((REFERENCE / "grafana-dashboard.json").read_text(encoding="utf-8"))
+    board = json.loads((REFERENCE / "grafana-dashboard.json").read_text())
     queries = [target["expr"] for panel in board["panels"] for target in panel["targets"]]
     known = {metric.name for metric in METRICS}
     assert {name for query in queries for name in re.findall(r"backstay_\w+", query)} <= known

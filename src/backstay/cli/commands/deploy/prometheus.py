@@ -42,4 +42,4 @@ def dashboard(call: Call) -> None:
 
 
 def _read(name: str) -> str:
-    return files("backstay.backups.deploy").joinpath("files", name).read_text(encoding="utf-8")
+    return files("backstay.backups.deploy").joinpath("files", name).read_text()

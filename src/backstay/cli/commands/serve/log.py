@@ -109,7 +109,7 @@ def _handler(output: str) -> logging.Handler:
     if output in _STREAMS:
         return logging.StreamHandler(sys.stdout if output == "stdout" else sys.stderr)
     try:
-        return logging.FileHandler(output, encoding="utf-8")
+        return logging.FileHandler(output)
     except OSError as problem:
         raise errors.TargetUnwritable(
             f"cannot write the log file `{output}`", where="--log-outputs", why=problem.strerror or str(problem)
