@@ -15,7 +15,6 @@ lazy import shutil
 lazy from urllib.parse import quote
 
 from backstay import errors
-from backstay.backups.deploy.environment import OWN_VARIABLE
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import known, known_subjects
 from backstay.resolve.forwarding import report_forwarding
@@ -24,6 +23,7 @@ from backstay.resolve.identities import given_identities, read_identity, readabl
 from backstay.resolve.repository_names import Named
 from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
+from backstay.runtime.variables import OWN_VARIABLE
 from backstay.telemetry import Reporter
 lazy from backstay.backups.create.host_state import WriterState
 lazy from backstay.backups.deploy.deployment import deployment_name

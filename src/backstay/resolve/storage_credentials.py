@@ -4,12 +4,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from backstay import errors
-from backstay.backups.deploy.environment import OWN_VARIABLE, storage_variables
+from backstay.backups.deploy.environment import storage_variables
 from backstay.blobs.location import parse_location
 from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.repository import object_names
 from backstay.resolve.repositories import Access, opened_store
 from backstay.resolve.saved_credentials import CREDENTIALS, for_storage, own_variable, own_variables
+from backstay.runtime.variables import OWN_VARIABLE
 
 SOURCE = "source"
 TARGET = "target"

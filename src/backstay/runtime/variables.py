@@ -9,6 +9,8 @@ from collections.abc import Mapping
 
 from backstay import errors
 
+OWN_VARIABLE = "_FOR_"
+"""Separates the name of a storage variable from the name of the one repository that it applies to."""
 _FREE_FORM_NAME = r"BACKSTAY_\w*(?:PASSWORD|PASSPHRASE|USER)"
 _DOCUMENT = r"(?i)(?:SECRET|SIGNING)-KEY-|AGE-PLUGIN-|PRIVATE KEY|^\s*\{"
 """Matches the content of a key file, which has its own parser."""

@@ -8,9 +8,8 @@ from collections.abc import Mapping
 
 from backstay.backups.deploy.deployment import Deployment
 from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
+from backstay.runtime.variables import OWN_VARIABLE
 
-OWN_VARIABLE = "_FOR_"
-"""Separates the name of a storage variable from the name of the one repository that it applies to."""
 _OF_STORAGES = {
     "s3": ("AWS_",),
     "az": ("AZURE_",),

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.deploy.deployment import deployment_name
-from backstay.backups.deploy.environment import OWN_VARIABLE, TEMPORARY, environment_file, storage_variables
+from backstay.backups.deploy.environment import TEMPORARY, environment_file, storage_variables
 from backstay.durable import LocalDisk, rewrite
 from backstay.durable.git_trees import working_tree_of
 from backstay.durable.state_directory import StateDirectory
@@ -23,6 +23,7 @@ from backstay.resolve.saved_credentials import CREDENTIALS, merge_variables, wit
 from backstay.resolve.secret_directory import prepare_secret_directory
 from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_STATE
+from backstay.runtime.variables import OWN_VARIABLE
 from backstay.telemetry import Reporter
 from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
