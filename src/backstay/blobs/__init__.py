@@ -4,8 +4,8 @@
 does not need the client libraries. This package does not interpret the objects.
 """
 
-from backstay.blobs.interface import BlobStore, file_content
-from backstay.blobs.location import open_store, parse_location
+lazy from backstay.blobs.interface import BlobStore, file_content
+lazy from backstay.blobs.location import open_store, parse_location
 
 __all__ = [
     "BlobStore",

@@ -41,13 +41,13 @@ from backstay.blobs.interface import (
     sorted_by_name,
 )
 from backstay.durable import Disk, Held, LocalDisk, hold_file, remove_leftovers
-from backstay.durable.hints import step_for
 from backstay.durable.os_errors import RoomRefusedError
-from backstay.durable.pacing import freed_in_steps
-from backstay.durable.room import NOTE_BYTES, grant_room
 from backstay.runtime import file_status
-from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 lazy from backstay.blobs.hints import missing_directory
+lazy from backstay.durable.hints import step_for
+lazy from backstay.durable.pacing import freed_in_steps
+lazy from backstay.durable.room import NOTE_BYTES, grant_room
+lazy from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 
 UNTIL = ".until-"
 _MODE = 0o600

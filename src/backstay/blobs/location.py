@@ -26,12 +26,12 @@ from pathlib import Path
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from backstay import errors
-from backstay.blobs.endpoint import authority_of, invalid, is_plain_http, switch
 from backstay.blobs.interface import BlobStore, check_name
 from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.variables import require_plain_values
 from backstay.telemetry.redaction import register_variables
+lazy from backstay.blobs.endpoint import authority_of, invalid, is_plain_http, switch
 lazy from backstay.blobs.hints import (
     missing_driver,
     refuse_arn,

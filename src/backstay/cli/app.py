@@ -14,12 +14,12 @@ lazy from click.shell_completion import shell_complete
 
 import backstay
 from backstay import errors
-from backstay.cli import command_groups, command_table, error_handler, exit_codes, overview
 from backstay.cli.invocation import Invocation
 from backstay.cli.options import shared as options
 from backstay.cli.output.reporter import for_terminal
 from backstay.errors import ExitStatus, KeyNotFound, ObjectNotFound
 from backstay.runtime.variables import require_plain_values
+lazy from backstay.cli import command_groups, command_table, error_handler, exit_codes, overview
 lazy from backstay.cli.hints import remarks
 lazy from backstay.cli.remote_session import serve_session
 lazy from backstay.remote.statefulset.lifetime import await_session

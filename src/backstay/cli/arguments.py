@@ -14,7 +14,7 @@ from itertools import takewhile
 import click
 
 from backstay.cli.grammar import END_OF_OPTIONS, TypedOption, Word, arguments_of, takes_value
-from backstay.text.go_syntax import TRUE_WORDS
+lazy from backstay.text.go_syntax import TRUE_WORDS
 
 STANDARD_STREAM = "-"
 FORMATS = frozenset(

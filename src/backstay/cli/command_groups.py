@@ -17,12 +17,9 @@ import click
 from click.shell_completion import CompletionItem
 
 from backstay import errors
-from backstay.cli import help_page
-from backstay.cli.advice_context import caller_shell, keeping_options, naming_subjects
 from backstay.cli.arguments import check_new_paths, check_words, overridden, with_home
 from backstay.cli.command_table import ALONE, RARE, WRITES, CommandRow, Section
 from backstay.cli.early_options import readings, split_line
-from backstay.cli.exit_codes import ExitStatuses, etcd_statuses
 from backstay.cli.grammar import (
     CompletedArgument,
     TypedOption,
@@ -34,13 +31,16 @@ from backstay.cli.grammar import (
     value_of,
 )
 from backstay.cli.invocation import Invocation
-from backstay.cli.options import option_groups
-from backstay.cli.options.option_groups import CommandBody
 from backstay.cli.output.reporter import LogFormat, Reporting
 from backstay.errors.known_values import typed_in
+lazy from backstay.cli import help_page
+lazy from backstay.cli.advice_context import caller_shell, keeping_options, naming_subjects
 lazy from backstay.cli.commands.completion.names import offer_names
+lazy from backstay.cli.exit_codes import ExitStatuses, etcd_statuses
 lazy from backstay.cli.hints import explain_source, extra_argument, unknown_command, unknown_option
 lazy from backstay.cli.key_question import ask_for_standard_input, with_typed_key
+lazy from backstay.cli.options import option_groups
+lazy from backstay.cli.options.option_groups import CommandBody
 lazy from backstay.cli.options.time_zone import require_zones
 lazy from backstay.runtime.memory import raise_oom_score
 

@@ -25,9 +25,9 @@ from backstay.cli.command_groups import Command, command_of
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import Format, dry_run_option, output_options, reporting_options, yes_option
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.result import show
 from backstay.runtime.clock import SystemClock
-from backstay.telemetry.progress import Progress
+lazy from backstay.cli.output.result import show
+lazy from backstay.telemetry.progress import Progress
 
 
 class Call:

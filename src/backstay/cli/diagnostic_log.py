@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import backstay
-from backstay.durable.state_directory import StateDirectory
-from backstay.telemetry.details import details_log
 lazy from backstay.cli.output.line_wrap import fitted, paragraph
 lazy from backstay.cli.output.tables import printable
+lazy from backstay.durable.state_directory import StateDirectory
+lazy from backstay.telemetry.details import details_log
 lazy from backstay.telemetry.log_handlers import BoundedFileHandler, RedactingFormatter
 lazy from backstay.telemetry.redaction import redact, register_variables
 

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import click
 
-from backstay.text.go_syntax import FALSE_WORDS, TRUE_WORDS
+lazy from backstay.text.go_syntax import FALSE_WORDS, TRUE_WORDS
 
 DEFAULT_SECTION = "Options"
 END_OF_OPTIONS = "--"

@@ -3,10 +3,10 @@
 This module is imported only after a failure.
 """
 
-import difflib
 import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+lazy import difflib
 
 import click
 

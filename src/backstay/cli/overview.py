@@ -10,7 +10,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from backstay.cli.command_groups import LazyGroup
-from backstay.cli.etcdctl_lines import WITHOUT_CTL, is_for_ctl
+lazy from backstay.cli.etcdctl_lines import WITHOUT_CTL, is_for_ctl
 
 PURPOSE = "Backups of any etcd that are proven to restore, and recovery when it is down."
 

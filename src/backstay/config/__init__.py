@@ -5,8 +5,8 @@ the file, and `objectives` collects the promise to one cluster. Callers pass the
 secret.
 """
 
-from backstay.config.parser import load
-from backstay.config.search_path import find
+lazy from backstay.config.parser import load
+lazy from backstay.config.search_path import find
 
 __all__ = [
     "find",

@@ -18,9 +18,9 @@ from backstay.config.problems import PAGE, Mistake
 from backstay.config.sections import DocumentReader
 from backstay.config.toml_lines import lines_of_keys
 from backstay.policy.tiers import BUILT_IN
-from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 from backstay.text.plural import counted
 lazy from backstay.config.hints import syntax_mistake
+lazy from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
 LARGEST_FILE = 256 * 1024
 LONGEST_LINE = 2048

@@ -1,9 +1,9 @@
 """Mistakes in a configuration: each with its line, what is wrong, what was expected, and what to write instead."""
 
-import difflib
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from itertools import islice
+lazy import difflib
 
 from backstay.telemetry.redaction import without_credentials
 

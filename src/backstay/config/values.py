@@ -11,24 +11,24 @@ from datetime import tzinfo
 from enum import Enum
 from pathlib import Path
 
-from backstay.backups.agent.alert_receivers import meant_receiver, read_receiver
-from backstay.backups.companions.paths import LAYOUTS
-from backstay.blobs.endpoint import is_plain_http, switch
-from backstay.blobs.location import SCHEMES, parse_location
-from backstay.config.problems import Wrong, Wrongs, nearest, one_of, shown
 from backstay.config.settings import accepts
-from backstay.crypto.recipients import read_recipients
 from backstay.errors import BackstayError
-from backstay.etcd.connection_options import Endpoint, meant_endpoint
 from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Rule
 from backstay.policy.tiers import BUILT_IN
-from backstay.telemetry.redaction import redact
 from backstay.text.cron import interval_of
 from backstay.text.durations import InvalidLength
-from backstay.text.file_references import referenced_file
-from backstay.text.time_zones import read_zone
+lazy from backstay.backups.agent.alert_receivers import meant_receiver, read_receiver
+lazy from backstay.backups.companions.paths import LAYOUTS
+lazy from backstay.blobs.endpoint import is_plain_http, switch
+lazy from backstay.blobs.location import SCHEMES, parse_location
+lazy from backstay.config.problems import Wrong, Wrongs, nearest, one_of, shown
+lazy from backstay.crypto.recipients import read_recipients
+lazy from backstay.etcd.connection_options import Endpoint, meant_endpoint
+lazy from backstay.telemetry.redaction import redact
+lazy from backstay.text.file_references import referenced_file
+lazy from backstay.text.time_zones import read_zone
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 _SITE_HINT = "the name of a site, such as a data centre"

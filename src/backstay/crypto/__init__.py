@@ -3,6 +3,6 @@
 The package works with bytes and keys only.
 """
 
-from backstay.crypto.recipients import Recipients, is_for_age, read_recipients
+lazy from backstay.crypto.recipients import Recipients, is_for_age, read_recipients
 
 __all__ = ["Recipients", "is_for_age", "read_recipients"]

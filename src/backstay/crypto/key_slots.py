@@ -14,13 +14,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
-from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
+lazy from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 
 from backstay import errors
-from backstay.crypto import bech32
-from backstay.crypto.identity_files import mistyped, no_identity
 from backstay.crypto.object_encryption import EpochId, EpochKey
-from backstay.crypto.pasted_keys import age_identities_in
+lazy from backstay.crypto import bech32
+lazy from backstay.crypto.identity_files import mistyped, no_identity
+lazy from backstay.crypto.pasted_keys import age_identities_in
 lazy from backstay.crypto.pyrage_import import pyrage
 
 AGE = "age"

@@ -20,8 +20,8 @@ from typing import Any, BinaryIO, Protocol
 
 from backstay import errors
 from backstay.errors.suggest import ROUTINE, suggest
-from backstay.runtime.child_processes import environment_for
 lazy from backstay.crypto.pyrage_import import pyrage
+lazy from backstay.runtime.child_processes import environment_for
 
 _CHUNK_BYTES = 1 << 20
 _AGE = re.compile(r"age1[a-z0-9]*|AGE1[A-Z0-9]*")

@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
-from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+lazy from cryptography.exceptions import InvalidSignature
 
 from backstay import errors
 from backstay.crypto.pasted_keys import SIGNING_DIGITS, SIGNING_KEY, keys_in

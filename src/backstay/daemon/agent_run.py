@@ -25,7 +25,6 @@ from backstay.backups.agent.outage import count_run
 from backstay.backups.agent.own_maintenance import expecting_drills, is_due, maintain_own, maintain_without_drills
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
-from backstay.backups.agent.stalled_archives import stalled_archives
 from backstay.backups.agent.timer_archive import TimerArchive
 from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
 from backstay.backups.agent.turns import Turns
@@ -35,11 +34,9 @@ from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
 from backstay.backups.deletions.look import DeletionWatch
 from backstay.config.model import Configuration
 from backstay.daemon.alerts import Alerts, archive_alarm
-from backstay.daemon.archive_threads import Archives
 from backstay.daemon.auth_watch import AuthWatch
 from backstay.daemon.base_run import BaseRun
 from backstay.daemon.deletion_notices import name_last_states, send_notices
-from backstay.daemon.etcd_watch import EtcdWatch
 from backstay.daemon.options import RunOptions, RunResult
 from backstay.daemon.verdict import RunVerdict
 from backstay.durable.room import MOVE_SCRATCH
@@ -48,17 +45,20 @@ from backstay.findings.backups import RUN_KILLED
 from backstay.jobs.backup.deletions import look_at_etcd
 from backstay.jobs.backup.destinations import ConfiguredCopy
 from backstay.jobs.backup.etcd_answer import EtcdAnswer, ask_etcd
-from backstay.jobs.backup.running_history import has_other_history
 from backstay.policy.schedule import Why
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.login import configured_connection
-from backstay.resolve.manual_etcd import configuration_in_use, remember_start
 from backstay.runtime.workers import ThreadedWorkers, outcome
 from backstay.snapshot.save.majority import with_majority_first
 from backstay.telemetry import Reporter, SilentReporter
 lazy from backstay.backups.agent.restore_test import restore_as_test
+lazy from backstay.backups.agent.stalled_archives import stalled_archives
 lazy from backstay.backups.restore.restore import RestoredPoint
+lazy from backstay.daemon.archive_threads import Archives
+lazy from backstay.daemon.etcd_watch import EtcdWatch
+lazy from backstay.jobs.backup.running_history import has_other_history
+lazy from backstay.resolve.manual_etcd import configuration_in_use, remember_start
 
 _RESTART_TAKES = timedelta(minutes=5)
 _BETWEEN_RETESTS = timedelta(hours=1)

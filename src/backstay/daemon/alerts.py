@@ -13,8 +13,6 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent import troubles
-from backstay.backups.agent.alert_delivery import send
-from backstay.backups.agent.alert_formats import Message
 from backstay.backups.agent.alert_receivers import (
     VARIABLE,
     Receiver,
@@ -59,6 +57,8 @@ from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import unexpected
 from backstay.telemetry import Reporter
 from backstay.text.values import span_text
+lazy from backstay.backups.agent.alert_delivery import send
+lazy from backstay.backups.agent.alert_formats import Message
 
 _STRING_OR_COMMENT = r""""(?:[^"\\\n]|\\.)*"|'[^'\n]*'|#.*"""
 _HOST_SETTING = re.compile(

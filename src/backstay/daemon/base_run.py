@@ -20,13 +20,10 @@ from backstay.backups.agent.metrics import (
     samples,
     with_sample,
 )
-from backstay.backups.agent.metrics_export import push, update_textfile, write_textfile
 from backstay.backups.agent.repository_destination import Tools
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.archive.status_files import ArchiveReport
 from backstay.backups.deploy.deployment import metrics_name
-from backstay.backups.restore.drill import DrillReport
-from backstay.backups.restore.drill_backup import drill_point
 from backstay.backups.restore.restore import RestoredPoint
 from backstay.backups.restore.verify import Drill
 from backstay.config.model import Cluster, Configuration
@@ -41,14 +38,17 @@ from backstay.durable.scratch import scratch_place, temporary_directory
 from backstay.errors import ExitStatus
 from backstay.jobs.backup.destinations import ConfiguredCopy, Wiring, promised_to
 from backstay.jobs.backup.host_cleanup import clean_host
-from backstay.resolve.etcd_program import etcd_for_drills
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.signals import Terminated
 from backstay.telemetry import Reporter
+lazy from backstay.backups.agent.metrics_export import push, update_textfile, write_textfile
+lazy from backstay.backups.restore.drill import DrillReport
+lazy from backstay.backups.restore.drill_backup import drill_point
 lazy from backstay.daemon.failed_unit import UnitResult, explain_failure
 lazy from backstay.host import LocalHost
+lazy from backstay.resolve.etcd_program import etcd_for_drills
 
 
 class BaseRun(ABC):

@@ -6,23 +6,23 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from backstay.backups.agent.alert_formats import Message
 from backstay.backups.agent.alert_receivers import Receiver
 from backstay.backups.agent.extra_backup import ExtraBackups
 from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
-from backstay.backups.deletions.last_states import records_of, with_last_states
 from backstay.backups.deletions.log import Deletion, as_time
 from backstay.backups.deletions.look import DeletionWatch
 from backstay.backups.deletions.summary import ListedDeletion, notice_text
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.errors.known_values import typed_in
-from backstay.history.events import find_events
 from backstay.jobs.backup.deletions import listed_in
 from backstay.policy.retention.policy import DAY
 from backstay.resolve.other_terminal import other_terminal
 from backstay.resolve.repositories import Access
 from backstay.text.plural import counted
+lazy from backstay.backups.agent.alert_formats import Message
+lazy from backstay.backups.deletions.last_states import records_of, with_last_states
+lazy from backstay.history.events import find_events
 
 
 def name_last_states(watch: DeletionWatch, report: AgentReport) -> AgentReport:

@@ -14,7 +14,6 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.alerts import ETCD, read_etcd_health
-from backstay.backups.agent.backup_times import backup_times
 from backstay.backups.agent.etcd_health import ABSENCES, TIMED_OUT, UNREACHABLE, EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.config.model import Cluster
@@ -24,16 +23,17 @@ from backstay.durable.notes import write_note
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.findings.catalogue import catalogue
 from backstay.jobs.backup.etcd_answer import EtcdAnswer
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import ThreadedWorkers
+lazy from backstay.backups.agent.backup_times import backup_times
 lazy from backstay.doctor.accepted_warnings import acceptable
 lazy from backstay.doctor.probes.watch import compare_members, gather_for_watch, marked_facts
 lazy from backstay.doctor.subjects.quorum import TIMEOUT
 lazy from backstay.doctor.vitals.history import read_history
 lazy from backstay.doctor.watch import judge
+lazy from backstay.findings.catalogue import catalogue
 lazy from backstay.findings.doctor_host import CREDENTIALS_REFUSED
 lazy from backstay.host import LocalHost
 lazy from backstay.text.typed_json import to_json

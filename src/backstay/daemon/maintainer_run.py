@@ -10,12 +10,12 @@ from backstay.backups.agent.metrics import (
     exposition,
     trouble_samples,
 )
-from backstay.backups.agent.metrics_export import series_beside
 from backstay.daemon.base_run import BaseRun
 from backstay.daemon.options import RunResult
-from backstay.resolve.etcd_program import etcd_for_drills
 from backstay.resolve.repositories import Access
 from backstay.telemetry import Reporter
+lazy from backstay.backups.agent.metrics_export import series_beside
+lazy from backstay.resolve.etcd_program import etcd_for_drills
 
 
 class MaintainerRun(BaseRun):

@@ -6,7 +6,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.crypto.pasted_keys import SIGNING_KEY
 from backstay.crypto.signatures import SigningKey, read_signing_keys
-from backstay.runtime.small_files import read_small
+lazy from backstay.runtime.small_files import read_small
 
 _KEY_VARIABLE = "BACKSTAY_SIGNING_KEY"
 

@@ -10,12 +10,12 @@ from backstay.backups.agent.scheduler import AgentReport
 from backstay.config.parser import load
 from backstay.daemon.agent_run import AgentRun
 from backstay.daemon.alerts import tell_invalid_configuration
-from backstay.daemon.archive_threads import Archives
 from backstay.daemon.maintainer_run import MaintainerRun
 from backstay.daemon.options import RunOptions, RunResult
 from backstay.errors import ExitStatus
 from backstay.resolve.repositories import Access
 from backstay.telemetry import Reporter
+lazy from backstay.daemon.archive_threads import Archives
 
 Show = Callable[[RunResult], None]
 

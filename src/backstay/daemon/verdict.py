@@ -26,7 +26,6 @@ from backstay.backups.agent.last_verdict import (
 from backstay.backups.agent.metrics import trouble_labels
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Trouble
-from backstay.backups.agent.record_spool import RecordSpool, entries_of_killed_run, entries_of_run
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.status import ARCHIVE_PAUSE, ClusterStatus
@@ -35,12 +34,13 @@ from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.durable import LocalDisk
 from backstay.findings.backups import TROUBLE_OPEN
-from backstay.findings.catalogue import route_of
 from backstay.jobs.backup.destinations import Wiring, recorded_promise
 from backstay.jobs.backup.etcd_answer import EtcdAnswer
 from backstay.jobs.status.configured import cluster_status, kept_changes, problems_of_host
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
+lazy from backstay.backups.agent.record_spool import RecordSpool, entries_of_killed_run, entries_of_run
+lazy from backstay.findings.catalogue import route_of
 
 _SILENT = (errors.CopyLate, errors.StorageUnreachable)
 """A storage with such an error is not asked again in the same run, which would wait once more."""

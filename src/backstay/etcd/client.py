@@ -5,20 +5,20 @@ It is thread-safe, but only one thread may use a given watch or snapshot stream;
 
 from google.protobuf.message import Message
 
-from backstay.etcd.change_stream import ChangeStream  # synchronous only
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.messages.methods import Method
-from backstay.etcd.messages.watch import WatchRequest
 from backstay.etcd.services.auth import Auth
 from backstay.etcd.services.cluster import Cluster
 from backstay.etcd.services.kv import KV
 from backstay.etcd.services.lease import Lease
 from backstay.etcd.services.maintenance import Maintenance
-from backstay.etcd.services.watch import Watcher
 from backstay.etcd.transport.calls import Caller
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
 from backstay.text.values import Revision
+lazy from backstay.etcd.change_stream import ChangeStream  # synchronous only
+lazy from backstay.etcd.messages.watch import WatchRequest
+lazy from backstay.etcd.services.watch import Watcher
 
 
 class Client(Closing):

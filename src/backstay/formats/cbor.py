@@ -16,7 +16,7 @@ from typing import Any
 lazy import cbor2
 
 from backstay.errors import FormatError
-from backstay.formats.size_limits import MOST_VALUES
+lazy from backstay.formats.size_limits import MOST_VALUES
 
 MAX_DEPTH = 128
 _BASE64_TAGS = {21: base64.urlsafe_b64encode, 22: base64.standard_b64encode}

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from backstay.errors import FormatError
-from backstay.formats.protowire import read_fields
+lazy from backstay.formats.protowire import read_fields
 
 KUBERNETES_PREFIXES = (b"/registry/", b"/kubernetes.io/", b"/openshift.io/")
 """The prefixes of the keys under which API servers store objects: the default of Kubernetes, and two prefixes of OpenShift."""

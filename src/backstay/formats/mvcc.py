@@ -23,8 +23,8 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from backstay.errors import FormatError
-from backstay.formats import protowire
-from backstay.formats.protowire import varint
+lazy from backstay.formats import protowire
+lazy from backstay.formats.protowire import varint
 
 KEY_SIZE = 17
 TOMBSTONE_KEY_SIZE = 18

@@ -26,13 +26,13 @@ from typing import NamedTuple
 
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding
-from backstay.findings.etcd_files import RAFT_SNAPSHOT_DAMAGED, RAFT_SNAPSHOT_MISSING
 from backstay.formats import membership, protowire, raft
 from backstay.formats.crc32c import crc32c
 from backstay.formats.membership import ConfState, JsonObject, Member
 from backstay.formats.protowire import BYTES, VARINT
 from backstay.formats.wal.layout import SnapshotRecord
 from backstay.text.values import MemberId, hex_id
+lazy from backstay.findings.etcd_files import RAFT_SNAPSHOT_DAMAGED, RAFT_SNAPSHOT_MISSING
 
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.snap", re.ASCII)
 _NEVER = "0001-01-01T00:00:00Z"

@@ -21,8 +21,11 @@ from dataclasses import dataclass
 
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, FindingKind
-from backstay.findings.catalogue import catalogue
-from backstay.findings.etcd_files import (
+from backstay.formats.bbolt import Buffer, Database
+from backstay.formats.hashkv import RecordPage, Span
+from backstay.text.values import NO_COMPACTION, Revision
+lazy from backstay.findings.catalogue import catalogue
+lazy from backstay.findings.etcd_files import (
     RECORD_INCONSISTENT,
     RECORD_INVALID,
     RECORD_UNUSUAL,
@@ -31,10 +34,7 @@ from backstay.findings.etcd_files import (
     TOMBSTONE_STRAY,
     VERSION_GAP,
 )
-from backstay.formats import mvcc, protowire, schema
-from backstay.formats.bbolt import Buffer, Database
-from backstay.formats.hashkv import RecordPage, Span
-from backstay.text.values import NO_COMPACTION, Revision
+lazy from backstay.formats import mvcc, protowire, schema
 
 MAX_FINDINGS = 100
 """The most findings of one kind. If there are more problems, the last finding gives their number."""

@@ -29,8 +29,8 @@ from dataclasses import dataclass
 from enum import IntEnum
 
 from backstay.errors import FormatError
-from backstay.formats import protowire
 from backstay.text.values import LeaseId, MemberId, Revision
+lazy from backstay.formats import protowire
 
 ALARM = b"alarm"
 AUTH = b"auth"

@@ -9,14 +9,14 @@ from backstay.errors.findings import Finding
 from backstay.findings.backup_contents import HISTORY_BREAK
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import Outcome
-from backstay.history.breaks import Break, find_break, find_fall, is_accepted
 from backstay.history.chain import has_witness
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackups
-from backstay.history.ledger import Compared, KnownBreaks, Ledger
 from backstay.history.proof import StoredBackup, before_breaks
-from backstay.history.releases import apply_recoveries
 from backstay.repository.lineage.catalogue import DAMAGE
+lazy from backstay.history.breaks import Break, find_break, find_fall, is_accepted
+lazy from backstay.history.ledger import Compared, KnownBreaks, Ledger
+lazy from backstay.history.releases import apply_recoveries
 
 _AFTER_UNHELD_BREAK = (
     "to get the data back, run `sudo backstay recover` on etcd's host; if the change was intended, make a backup, and remove "

@@ -12,10 +12,10 @@ from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, advice, arguments, fragment, options, suggest
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.deletion import MassDeletion
-from backstay.history.deletions import NAMESPACES
 from backstay.history.holds import KeptBackup, LossFinding
 from backstay.text.plural import counted, plural
 from backstay.text.times import moment_text
+lazy from backstay.history.deletions import NAMESPACES
 
 _MOST_NAMED = 3
 _SAME_RUN = timedelta(seconds=10)

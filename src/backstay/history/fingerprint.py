@@ -17,14 +17,14 @@ from backstay.formats import schema
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, POD_MARKS, has_controller, is_of_pod
 from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries
 from backstay.repository.points.source import RecordIndex, classify
-from backstay.runtime import native
-from backstay.snapshot import native_walk
-from backstay.snapshot.opened import OpenedStore
-from backstay.sources.prefilter import Sieve
-from backstay.sources.selection import Selection
 from backstay.sources.source import NEWEST, EntryFields, Source
-from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision, after_prefix
+lazy from backstay.runtime import native
+lazy from backstay.snapshot import native_walk
+lazy from backstay.snapshot.opened import OpenedStore
+lazy from backstay.sources.prefilter import Sieve
+lazy from backstay.sources.selection import Selection
+lazy from backstay.sources.stored import StoredSource
 
 _OF_CONTROL_PLANE = re.compile(
     rb"compact_rev_key|(?:%b)(?:%b)"

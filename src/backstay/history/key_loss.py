@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from backstay.history.fingerprint import Fingerprint, KeyKind, KeyTable
-from backstay.history.relation import missing_keys
+lazy from backstay.history.relation import missing_keys
 
 _NAMED_RESOURCES = 3
 _MOST_COUNTS = 500

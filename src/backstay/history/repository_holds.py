@@ -7,19 +7,19 @@ from datetime import datetime
 from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
-from backstay.findings.backup_contents import HISTORY_BREAK
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import Outcome
 from backstay.formats.deletion import MassDeletion
 from backstay.history.holds import KeptBackup, OpenHold, hold_finding, warnings_among
 from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import first_held_point, has_most_keys_back, open_breaks
 from backstay.repository.retention.holds import Hold
 from backstay.text.escapes import escaped
+lazy from backstay.findings.backup_contents import HISTORY_BREAK
 lazy from backstay.repository.archive.timeline import Timeline
+lazy from backstay.repository.record.segments import read_recent
 
 FindDeletion = Callable[[str, str], MassDeletion | None]
 """What this host knows about the deletion after a backup. It gets the cluster, and the id of the backup."""

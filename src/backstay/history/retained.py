@@ -7,20 +7,20 @@ from datetime import datetime
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.formats.comparison import Outcome
-from backstay.history.chain import Measures, before_gaps
-from backstay.history.findings import Gap, forgetful_findings, uncompared_findings
-from backstay.history.last_backups import LastBackup
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
-from backstay.repository.archive.reader import has_taken_over
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue, read_catalogue
-from backstay.repository.lineage.lineage_ids import is_of_other_cluster
 from backstay.repository.lineage.manifest import BACKUP, Manifest
 from backstay.repository.notes.releases import read_releases
 from backstay.repository.points.damage import lost_points
-from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import read_break_holds, recovery_that_released
 from backstay.repository.retention.holds import Hold
+lazy from backstay.history.chain import Measures, before_gaps
+lazy from backstay.history.findings import Gap, forgetful_findings, uncompared_findings
+lazy from backstay.history.last_backups import LastBackup
+lazy from backstay.repository.archive.reader import has_taken_over
+lazy from backstay.repository.lineage.lineage_ids import is_of_other_cluster
+lazy from backstay.repository.record.segments import read_recent
 
 
 def uncompared_points(repository: Repository, catalogue: Catalogue, *, at: datetime | None = None) -> frozenset[str]:

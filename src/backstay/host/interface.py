@@ -12,8 +12,8 @@ from pathlib import Path, PurePath
 from typing import NamedTuple, Protocol
 
 from backstay.errors.unknown import Maybe
-from backstay.host.silent_mounts import Mount
-from backstay.https.loopback import is_loopback
+lazy from backstay.host.silent_mounts import Mount
+lazy from backstay.https.loopback import is_loopback
 
 LOG_LINES = 2000
 """How many lines are usually read from the end of a log."""

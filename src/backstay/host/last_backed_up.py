@@ -16,7 +16,7 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.errors import BackstayError
 from backstay.etcd.connection_options import share_an_endpoint
 from backstay.runtime import file_status
-from backstay.runtime.small_files import read_small
+lazy from backstay.runtime.small_files import read_small
 
 _log = logging.getLogger(__name__)
 

@@ -10,7 +10,6 @@ from pathlib import Path, PurePath
 from backstay import errors
 from backstay.durable.eviction import eviction_limit
 from backstay.host import procfs
-from backstay.host.containers import Crictl
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.kubelet import flags_in_unit
 from backstay.host.interface import (
@@ -24,12 +23,13 @@ from backstay.host.interface import (
     Process,
     UnitControl,
 )
-from backstay.host.journald import read_journal
-from backstay.host.silent_mounts import Mount
-from backstay.host.silent_mounts import find as find_silent_mounts
 from backstay.host.systemd import running_systemd
 from backstay.runtime import file_status
+lazy from backstay.host.containers import Crictl
 lazy from backstay.host.firewall import read_dropping_rule
+lazy from backstay.host.journald import read_journal
+lazy from backstay.host.silent_mounts import Mount
+lazy from backstay.host.silent_mounts import find as find_silent_mounts
 
 _UNSYNCHRONIZED = 0x40
 

@@ -18,16 +18,16 @@ from typing import NamedTuple
 from backstay.durable import LocalDisk, durable_file, make_directories
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors import BackstayError
-from backstay.host.accounts import ids_of
 from backstay.host.discovery import Installation
-from backstay.host.discovery.client_address import with_working_address
 from backstay.host.discovery.identity import with_own_addresses
 from backstay.host.discovery.manual_start import FilesOfManualHost, ManualStart
 from backstay.host.interface import Host, Process
 from backstay.host.local import LocalHost
 from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_STATE
-from backstay.runtime.small_files import read_small
+lazy from backstay.host.accounts import ids_of
+lazy from backstay.host.discovery.client_address import with_working_address
+lazy from backstay.runtime.small_files import read_small
 
 _log = logging.getLogger(__name__)
 

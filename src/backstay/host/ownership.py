@@ -9,9 +9,9 @@ import os
 from pathlib import Path
 
 from backstay.durable import translated
-from backstay.host.accounts import ids_of
 from backstay.host.discovery import discover
 from backstay.runtime import machine
+lazy from backstay.host.accounts import ids_of
 
 _LABEL = "security.selinux"
 

@@ -24,11 +24,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from backstay.host.discovery.command_lines import serve_arguments
 from backstay.host.discovery.default_route import addresses_in
 from backstay.host.interface import LockHolder, Process
 from backstay.runtime import file_status
-from backstay.runtime.child_processes import LAB_VARIABLE
+lazy from backstay.host.discovery.command_lines import serve_arguments
+lazy from backstay.runtime.child_processes import LAB_VARIABLE
 
 LISTEN = 0x0A
 ESTABLISHED = 0x01

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from urllib.parse import SplitResult, unquote, urlsplit
 lazy from urllib.request import proxy_bypass_environment  # type: ignore[attr-defined]  # missing from typeshed
 
-from backstay.https.loopback import is_loopback
+lazy from backstay.https.loopback import is_loopback
 
 _LONGEST_ANSWER = 16 << 10
 _DEFAULT_PORTS = {"http": 80, "https": 443}

@@ -11,7 +11,7 @@ The prefix is the API server's `--etcd-prefix`: usually `/registry`; on OpenShif
 from collections.abc import Iterable, Iterator
 
 from backstay.kube.resources import Resource, Resources
-from backstay.kube.values import Identity
+lazy from backstay.kube.values import Identity
 
 REGISTRY = "/registry"
 PREFIXES = (REGISTRY, "/kubernetes.io", "/openshift.io")

@@ -11,8 +11,8 @@ import re
 from dataclasses import replace
 from typing import Any
 
-from backstay.kube.secret_values import SecretValues
 from backstay.kube.values import UNDECODED, Identity, JsonObject, KubernetesObject
+lazy from backstay.kube.secret_values import SecretValues
 
 REDACTED = "<redacted>"
 _COPIES = ("last-applied", "kapp.k14s.io/original", "objectset.rio.cattle.io/applied")

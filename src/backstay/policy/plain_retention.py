@@ -26,9 +26,9 @@ from datetime import datetime, timedelta
 from enum import Enum
 
 from backstay.formats.assessment import NOT_ASSESSED, Assessment
-from backstay.policy.retention.decide import kept_by_rules
-from backstay.policy.retention.last_readable import last_readable
 from backstay.policy.retention.policy import EXTRA_KEPT, GRACE, Policy
+lazy from backstay.policy.retention.decide import kept_by_rules
+lazy from backstay.policy.retention.last_readable import last_readable
 
 DEFAULT_KEEP_LAST = 3
 

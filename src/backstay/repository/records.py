@@ -7,7 +7,7 @@ import hashlib
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from backstay.formats import hashkv, mvcc
+lazy from backstay.formats import hashkv, mvcc
 
 Element = tuple[bytes, bytes]
 """Key and value of one element of a bucket."""

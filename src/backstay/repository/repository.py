@@ -13,7 +13,6 @@ from typing import Any
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore, read_all
-from backstay.blobs.wrappers.prefetch import ahead
 from backstay.crypto.key_services import KeyServices
 from backstay.crypto.key_slots import LARGEST_SLOT, SlotIdentity, open_epoch, wrap_epoch
 from backstay.crypto.object_encryption import PLAIN_EPOCH, EpochId, EpochKey
@@ -24,8 +23,6 @@ from backstay.repository.damage_reports import DamageReports
 from backstay.repository.description import Description, Encryption, decode_description, encode_description
 from backstay.repository.document_fields import head_of
 from backstay.repository.lineage.signature_cache import CheckedManifests
-from backstay.repository.losses import Losses
-from backstay.repository.run.reader import missing
 from backstay.repository.trust.documents import (
     Trust,
     TrustedRecipient,
@@ -34,6 +31,9 @@ from backstay.repository.trust.documents import (
     encode_trust,
     require_description,
 )
+lazy from backstay.blobs.wrappers.prefetch import ahead
+lazy from backstay.repository.losses import Losses
+lazy from backstay.repository.run.reader import missing
 
 Entropy = Callable[[int], bytes]
 """Returns the requested number of random bytes."""

@@ -5,14 +5,11 @@ from collections.abc import Iterable, Sequence
 
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
-from backstay.findings.repositories import NAME_SHARED
 from backstay.formats.deletion import MassDeletion
 from backstay.history.holds import LossFinding, warnings_among
 from backstay.history.repository_holds import hold_findings
-from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.points.name_conflicts import name_conflicts
 from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, state_of
@@ -22,7 +19,10 @@ from backstay.telemetry import Reporter
 from backstay.text.escapes import escaped
 lazy from backstay.backups.deletions.lacks import deletion_notices, doubt_about_extra_backup
 lazy from backstay.backups.deletions.look import read_log
+lazy from backstay.findings.repositories import NAME_SHARED
 lazy from backstay.history.events import joined
+lazy from backstay.repository.archive.timeline import State
+lazy from backstay.repository.points.extra_backups import extra_backups
 lazy from backstay.resolve.saved_states import naming_last_states
 
 

@@ -14,13 +14,13 @@ from pathlib import Path
 from urllib.parse import quote
 
 from backstay import errors
-from backstay.blobs.interface import Blob, BlobStore, is_name
-from backstay.blobs.location import SCHEMES, Location, parse_location
 from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.repositories import Access, opened_store
 from backstay.telemetry import Progress
 lazy from backstay.backups.folder.scan import may_be_backup
+lazy from backstay.blobs.interface import Blob, BlobStore, is_name
+lazy from backstay.blobs.location import SCHEMES, Location, parse_location
 lazy from backstay.blobs.wrappers.retry import RetryPolicy
 lazy from backstay.sources.bucket import BucketFile
 

@@ -24,7 +24,6 @@ from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.host_root import host_root as host_root
 from backstay.runtime import machine
 from backstay.telemetry import Reporter
-from backstay.telemetry.details import tell_detail
 lazy from backstay.etcd.srv_records import endpoints_in_dns
 lazy from backstay.host import LocalHost
 lazy from backstay.host.discovery import Discovery, HostFiles, Installation, discover, docker, microk8s
@@ -33,6 +32,7 @@ lazy from backstay.host.discovery.listen_addresses import addresses_with_server
 lazy from backstay.host.discovery.urls import host_of
 lazy from backstay.host.manual import trusted_etcds
 lazy from backstay.recover.bootstrap.old_cluster import members_on_disk
+lazy from backstay.telemetry.details import tell_detail
 
 _PROBE_SECONDS = 0.3
 _UNVERIFIED = (

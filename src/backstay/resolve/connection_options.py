@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from backstay import errors
-from backstay.text.go_syntax import FALSE_WORDS, TRUE_WORDS
 from backstay.text.values import duration_seconds as duration_seconds
+lazy from backstay.text.go_syntax import FALSE_WORDS, TRUE_WORDS
 
 Flags = Mapping[str, tuple[str, ...]]
 """The given flags by their field in `ConnectionSettings`, each with all its values in their order."""

@@ -12,22 +12,22 @@ from pathlib import Path
 from backstay import errors
 from backstay.config.model import Form, RepositoryEntry
 from backstay.errors.suggest import advice
-from backstay.repository.archive.timeline import State, Timeline
-from backstay.repository.lineage.catalogue import readable_facts
-from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.points.candidates import read_candidates
-from backstay.repository.points.selection import LATEST, choose, choose_point, newest_of
-from backstay.repository.repository import Repository
 from backstay.resolve.default_repository import names_id
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named, configured_cluster
 from backstay.runtime.clock import SystemClock
-from backstay.runtime.workers import ThreadedWorkers
-from backstay.sources.repository.saved_state import Omission
 from backstay.telemetry import Reporter, SilentReporter
-from backstay.telemetry.details import tell_detail
-from backstay.text.times import moment_text
+lazy from backstay.repository.archive.timeline import State, Timeline
+lazy from backstay.repository.lineage.catalogue import readable_facts
+lazy from backstay.repository.lineage.manifest import Manifest
+lazy from backstay.repository.points.candidates import read_candidates
+lazy from backstay.repository.points.selection import LATEST, choose, choose_point, newest_of
+lazy from backstay.repository.repository import Repository
 lazy from backstay.resolve.newer_plain_backups import NewerFile, newer_file
+lazy from backstay.runtime.workers import ThreadedWorkers
+lazy from backstay.sources.repository.saved_state import Omission
+lazy from backstay.telemetry.details import tell_detail
+lazy from backstay.text.times import moment_text
 
 _PATIENCE_SECONDS = 60.0
 """A share that hangs must not hide the other copies."""

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from backstay import errors
-from backstay.formats.go_yaml import yaml_text
-from backstay.runtime.small_files import read_small
+lazy from backstay.formats.go_yaml import yaml_text
 lazy from backstay.kube.encryption import Decryption, plugin_at, read_configuration, read_local_keys
 lazy from backstay.kube.encryption.decryption import JoinedDecryption
 lazy from backstay.kube.encryption.talos import as_encryption_configuration
+lazy from backstay.runtime.small_files import read_small
 
 _CHECK_PATH = "check the path after --encryption-config or --kms-keys"
 

@@ -9,18 +9,18 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import advice
-from backstay.repository.object_names import DESCRIPTION
-from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
-from backstay.telemetry.details import tell_detail
 from backstay.text.plural import counted
-from backstay.text.times import moment_text
 lazy from backstay.backups.folder.choice import choose, doubts, read_wanted
 lazy from backstay.backups.folder.clusters import foreign_files
 lazy from backstay.backups.folder.scan import has_one_snapshot, has_snapshots
 lazy from backstay.backups.folder.survey import Outcome, SnapshotFile, survey
 lazy from backstay.backups.folder.timestamps import CLOCK_SKEW
+lazy from backstay.repository.object_names import DESCRIPTION
+lazy from backstay.runtime.clock import SystemClock
 lazy from backstay.snapshot.opened import Unpacking
+lazy from backstay.telemetry.details import tell_detail
+lazy from backstay.text.times import moment_text
 
 
 def is_folder(source: str | Path) -> bool:

@@ -11,9 +11,9 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.crypto.recovery_kit import RecoveryKit, read_kit
 from backstay.repository.repository import Repository
-from backstay.repository.trust.update import require_root
 from backstay.resolve.identities import read_identity
-from backstay.resolve.key_files import is_lasting
+lazy from backstay.repository.trust.update import require_root
+lazy from backstay.resolve.key_files import is_lasting
 
 KIT_FILE = "recovery-kit.txt"
 OPERATOR_FILE = "operator.key"

@@ -11,11 +11,11 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from backstay.durable.shared_memory import private_directory
 from backstay.durable.state_directory import KUBE_RESTORE
 from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 lazy from backstay.crypto.identity_files import read_age_identities
+lazy from backstay.durable.shared_memory import private_directory
 
 _KEPT_FOR = timedelta(days=7)
 _PATTERN = "etcd-*.db.age"

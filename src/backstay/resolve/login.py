@@ -13,12 +13,12 @@ from backstay.backups.deploy.deployment import deployment_name
 from backstay.config.model import Cluster
 from backstay.config.parser import load
 from backstay.config.search_path import find
-from backstay.host.discovery import HostFiles, systemd_syntax
 from backstay.resolve.clusters import host_root
-from backstay.resolve.configured_backups import clusters_at
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.repository_names import connection_to
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
+lazy from backstay.host.discovery import HostFiles, systemd_syntax
+lazy from backstay.resolve.configured_backups import clusters_at
 
 _log = logging.getLogger(__name__)
 

@@ -13,19 +13,19 @@ from backstay.durable.state_directory import StateDirectory
 from backstay.errors.suggest import OWN, Command, advice, fragment, suggest
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, share_an_endpoint
 from backstay.host import Host, LocalHost, Process
-from backstay.host.control_plane import is_locked
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
 from backstay.host.discovery.docker import first_process_of
 from backstay.host.discovery.systemd import SETTINGS_FILES
-from backstay.host.discovery.urls import EVERYWHERE, host_of, port_of, urls_of
 from backstay.host.last_backed_up import LastBackedUp, forget_backed_up, last_backed_up, save_backed_up
 from backstay.host.manual import ManualEtcd, ManualHost, hidden_etcds, save_start, saved_etcds, trusted_etcds
-from backstay.https.loopback import is_loopback
 from backstay.resolve.host_root import host_root
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime import file_status, machine
 lazy from backstay.cluster.api_server import read_api_server
+lazy from backstay.host.control_plane import is_locked
+lazy from backstay.host.discovery.urls import EVERYWHERE, host_of, port_of, urls_of
+lazy from backstay.https.loopback import is_loopback
 
 _log = logging.getLogger(__name__)
 

@@ -13,26 +13,26 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import fragment
-from backstay.kube.objects import Objects, Settings, open_objects
-from backstay.kube.objects.revision_times import revision_at
 from backstay.resolve.repositories import opened_repository
-from backstay.resolve.sources import Sources, find_repository, has_several_backups
-from backstay.resolve.store_keys import decrypted
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter, SilentReporter
-from backstay.text.time_syntax import Span, read_relative, read_time
-from backstay.text.times import moment_text
 from backstay.text.values import Revision
+lazy from backstay.kube.objects import Objects, Settings, open_objects
+lazy from backstay.kube.objects.revision_times import revision_at
 lazy from backstay.repository.archive.timeline import State
 lazy from backstay.repository.lineage.catalogue import read_catalogue
 lazy from backstay.repository.lineage.manifest import Manifest
 lazy from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
+lazy from backstay.resolve.sources import Sources, find_repository, has_several_backups
+lazy from backstay.resolve.store_keys import decrypted
 lazy from backstay.sources import Source
 lazy from backstay.sources.decryption import DecryptedSource
 lazy from backstay.sources.live import LiveSource
 lazy from backstay.sources.repository.saved_state import SavedState
 lazy from backstay.sources.repository.source import RepositorySource
 lazy from backstay.sources.stored import StoredSource
+lazy from backstay.text.time_syntax import Span, read_relative, read_time
+lazy from backstay.text.times import moment_text
 
 _REVISION_OF_BACKUP = re.compile(r"(?P<backup>(?P<lineage>[0-9a-f]{16})-[0-9]+)@(?P<revision>[0-9]{1,19})")
 _REVISION_OF_ETCD = re.compile(r"live@([1-9][0-9]{0,18})")

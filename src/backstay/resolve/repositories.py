@@ -18,7 +18,6 @@ from backstay import errors
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.known_values import known, known_subjects
 from backstay.resolve.forwarding import report_forwarding
-from backstay.resolve.host_root import host_root
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
 from backstay.resolve.repository_names import Named
 from backstay.runtime import file_status, machine
@@ -61,6 +60,7 @@ lazy from backstay.resolve.hints import (
     explain_signing_key,
     name_repositories_in_bucket,
 )
+lazy from backstay.resolve.host_root import host_root
 lazy from backstay.resolve.lost_repository import explain_lost_repository, lost_repository
 lazy from backstay.resolve.saved_credentials import (
     CREDENTIALS,

@@ -12,13 +12,13 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors.suggest import advice, fragment
-from backstay.resolve.connection_options import ConnectionSettings
 from backstay.runtime import file_status
 lazy from backstay.blobs.hints import translated
 lazy from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 lazy from backstay.config.parser import load
 lazy from backstay.config.problems import nearest
 lazy from backstay.config.search_path import candidates, find
+lazy from backstay.resolve.connection_options import ConnectionSettings
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,6 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.retention.other_copies import held_elsewhere
 from backstay.config.model import Cluster, Form
 from backstay.config.parser import load
 from backstay.config.search_path import find
@@ -18,6 +17,7 @@ from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.repository_names import Named
 from backstay.telemetry import Reporter
+lazy from backstay.backups.retention.other_copies import held_elsewhere
 
 
 @dataclass(frozen=True, slots=True)

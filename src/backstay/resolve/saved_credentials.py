@@ -9,8 +9,8 @@ from backstay.backups.deploy.deployment import deployment_name
 from backstay.blobs.location import Location, parse_location
 from backstay.config.model import Configuration
 from backstay.host.discovery import systemd_syntax
-from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 from backstay.runtime.variables import OWN_VARIABLE
+lazy from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 
 CREDENTIALS = {
     "s3": ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_PROFILE", "AWS_WEB_IDENTITY_TOKEN_FILE"),

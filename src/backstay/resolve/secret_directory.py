@@ -3,9 +3,9 @@
 from pathlib import Path
 
 from backstay.durable import LocalDisk, translated, write_durable
-from backstay.durable.atomic_write import make_directories
 from backstay.durable.git_trees import hide_from_git, working_tree_of
 from backstay.durable.state_directory import StateDirectory
+lazy from backstay.durable.atomic_write import make_directories
 
 
 def secret_directory(configuration_file: Path, state: Path) -> Path:

@@ -23,7 +23,6 @@ from backstay import errors
 from backstay.errors import FormatError, OtherDatabase
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.resolve.buckets import explain_address, is_address, is_bucket_snapshot, local_snapshot
-from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.default_repository import (
     configured_repositories,
@@ -44,6 +43,7 @@ from backstay.telemetry import Reporter, SilentReporter
 lazy from backstay.etcd.client import Client
 lazy from backstay.repository.retention.pins import reserved
 lazy from backstay.resolve.chosen_state import ChosenState, choose_state, report_state, report_unread
+lazy from backstay.resolve.clusters import host_root, reach_and_report
 lazy from backstay.resolve.copy_choice import CopyChoice, choose_copy
 lazy from backstay.sources import Source
 lazy from backstay.sources.open import LIVE, is_repository_text, open_direct

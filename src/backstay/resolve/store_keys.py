@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 
-from backstay.resolve.decryption_keys import read_text
 lazy from backstay.kube.encryption.store_encryption import read_sealing
+lazy from backstay.resolve.decryption_keys import read_text
 lazy from backstay.sources import Source
 lazy from backstay.sources.decryption import DecryptedSource
 lazy from backstay.store.encryption import Sealing

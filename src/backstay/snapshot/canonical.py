@@ -23,9 +23,9 @@ from backstay.durable import DurableFile
 from backstay.errors import FormatError
 from backstay.formats import schema
 from backstay.formats.bbolt import build
-from backstay.formats.bbolt.builder import usual_meta_pages
-from backstay.runtime import native
 from backstay.runtime.closeable import Closing
+lazy from backstay.formats.bbolt.builder import usual_meta_pages
+lazy from backstay.runtime import native
 
 Element = tuple[bytes, bytes]
 Bucket = tuple[bytes, Iterable[Element]]

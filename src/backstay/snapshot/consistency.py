@@ -7,7 +7,11 @@ findings. The inspection itself already reports damaged pages, records and entri
 from collections.abc import Callable, Iterator
 
 from backstay.errors.findings import Finding, Severity
-from backstay.findings.snapshots import (
+from backstay.formats import schema
+from backstay.snapshot.contents import Contents
+from backstay.snapshot.inspect import Inspection, Trailer
+from backstay.text.values import hex_id, size_text
+lazy from backstay.findings.snapshots import (
     ALARM_INSIDE,
     AUTH_ENABLED,
     BUCKET_MISSING,
@@ -29,10 +33,6 @@ from backstay.findings.snapshots import (
     SALVAGED,
     VALUES_SEALED,
 )
-from backstay.formats import schema
-from backstay.snapshot.contents import Contents
-from backstay.snapshot.inspect import Inspection, Trailer
-from backstay.text.values import hex_id, size_text
 
 _SMALL_SHARE = 8
 """If less than an eighth of the pages is reachable, the file is suspicious (etcd-files section 8.3)."""

@@ -10,13 +10,13 @@ from dataclasses import dataclass, field
 
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, FindingKind
-from backstay.findings.snapshots import ENTRY_INVALID, ENTRY_UNKNOWN
-from backstay.formats import membership, mvcc, schema
-from backstay.formats.encryption_metadata import decode_sealing_note
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.record_scan import stored_compact_revision
 from backstay.formats.schema import Alarm, Lease
 from backstay.text.values import MemberId, Revision
+lazy from backstay.findings.snapshots import ENTRY_INVALID, ENTRY_UNKNOWN
+lazy from backstay.formats import membership, mvcc, schema
+lazy from backstay.formats.encryption_metadata import decode_sealing_note
 lazy from backstay.snapshot.opened import OpenedStore
 
 MAX_FINDINGS = 100

@@ -13,12 +13,12 @@ from pathlib import Path
 
 from backstay.formats.bbolt import Database
 from backstay.formats.hashkv import HashRule
-from backstay.runtime import file_status, native
-from backstay.snapshot.hash import BackgroundDigest
 from backstay.snapshot.inspection import Inspection, Trailer
-from backstay.snapshot.opened import OpenedStore
 from backstay.telemetry import Progress, SilentProgress
+lazy from backstay.runtime import file_status, native
 lazy from backstay.snapshot import native_walk, walk
+lazy from backstay.snapshot.hash import BackgroundDigest
+lazy from backstay.snapshot.opened import OpenedStore
 
 __all__ = ["Inspection", "Trailer", "inspect", "inspect_database"]
 

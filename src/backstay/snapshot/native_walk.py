@@ -14,11 +14,11 @@ from backstay.runtime import native
 from backstay.snapshot.contents import Contents, contents_with_log, readable_compact_revision
 from backstay.snapshot.inspection import Inspection, Trailer
 from backstay.snapshot.opened import OpenedStore
-from backstay.snapshot.walk import release
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import Revision
 lazy from backstay.repository.points.native_records import classification_of
 lazy from backstay.repository.points.source import Classification
+lazy from backstay.snapshot.walk import release
 
 _STEP_BYTES = 32 << 20
 """Bytes that are read before control returns to Python, to show progress and to handle interrupts."""

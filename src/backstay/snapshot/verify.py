@@ -17,16 +17,16 @@ from enum import IntEnum
 
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
-from backstay.findings.snapshots import REBUILD_DIFFERS, SIZE_ODD, TRAILER_MISSING, TRAILER_WRONG
 from backstay.formats import schema
 from backstay.formats.hashkv import CURRENT_RULE, HashFeed
 from backstay.formats.record_scan import KeyspaceSurvey
-from backstay.snapshot import consistency
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
-from backstay.snapshot.opened import OpenedStore
-from backstay.snapshot.rebuild import rebuild
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import compaction_text, size_text
+lazy from backstay.findings.snapshots import REBUILD_DIFFERS, SIZE_ODD, TRAILER_MISSING, TRAILER_WRONG
+lazy from backstay.snapshot import consistency
+lazy from backstay.snapshot.opened import OpenedStore
+lazy from backstay.snapshot.rebuild import rebuild
 
 
 class Level(IntEnum):

@@ -9,10 +9,10 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from backstay.durable import DurableFile
-from backstay.formats import mvcc, schema
-from backstay.snapshot.canonical import CanonicalFile, Element, SnapshotFile, build_canonical
 from backstay.snapshot.opened import OpenedStore
 from backstay.text.values import Revision
+lazy from backstay.formats import mvcc, schema
+lazy from backstay.snapshot.canonical import CanonicalFile, Element, SnapshotFile, build_canonical
 lazy from backstay.store.base import Base
 lazy from backstay.store.compaction import surviving
 

@@ -8,13 +8,13 @@ from collections.abc import Callable
 from pathlib import Path
 
 from backstay import errors
-from backstay.blobs.location import SCHEMES
 from backstay.errors.suggest import fragment
 from backstay.repository.object_names import DESCRIPTION
 from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking, open_store
 from backstay.sources.source import Source
 from backstay.sources.stored import StoredSource
+lazy from backstay.blobs.location import SCHEMES
 lazy from backstay.etcd.client import Client
 lazy from backstay.sources.live import LiveSource
 

@@ -12,7 +12,6 @@ import struct
 from collections.abc import Callable, Iterator
 
 from backstay.errors import FormatError
-from backstay.formats import hashkv, mvcc, protowire
 from backstay.formats.bbolt import layout
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.runtime import native
@@ -24,10 +23,11 @@ from backstay.sources.offset_tables import (
     RecordLocations,
     keys_to_compare,
 )
-from backstay.sources.prefilter import Sieve
 from backstay.sources.selection import Selection
 from backstay.sources.source import Entry, EntryFields
 from backstay.text.values import LeaseId, Revision
+lazy from backstay.formats import hashkv, mvcc, protowire
+lazy from backstay.sources.prefilter import Sieve
 
 _LENGTH_BITS = 32
 _LENGTH_MASK = (1 << _LENGTH_BITS) - 1

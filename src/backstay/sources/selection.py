@@ -14,8 +14,8 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
-from backstay.sources.key_text import key_bytes
 lazy from backstay.repository.records import Seek
+lazy from backstay.sources.key_text import key_bytes
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,9 +9,9 @@ from types import TracebackType
 from typing import NamedTuple, Protocol, Self
 
 from backstay.errors.findings import Finding
-from backstay.formats.mvcc import KeyValue, Record
-from backstay.sources.selection import Selection
 from backstay.text.values import LeaseId, Revision
+lazy from backstay.formats.mvcc import KeyValue, Record
+lazy from backstay.sources.selection import Selection
 
 NEWEST = Revision(0)
 """As a revision argument, this means the newest revision."""

@@ -14,12 +14,12 @@ from backstay.formats import hashkv, mvcc, schema
 from backstay.formats.mvcc import KeyValue, Record
 from backstay.runtime.closeable import Closing
 from backstay.snapshot.opened import OpenedStore
-from backstay.sources import lookup, record_offsets
-from backstay.sources.offset_tables import RecordLocations, chosen
-from backstay.sources.prefilter import Sieve
 from backstay.sources.selection import Selection
 from backstay.sources.source import FIRST, NEWEST, Counts, Entry, EntryFields
 from backstay.text.values import Revision
+lazy from backstay.sources import lookup, record_offsets
+lazy from backstay.sources.offset_tables import RecordLocations, chosen
+lazy from backstay.sources.prefilter import Sieve
 
 _ALL = Selection()
 

@@ -4,7 +4,7 @@ import logging
 import time
 from typing import Protocol
 
-from backstay.telemetry.details import tell_detail
+lazy from backstay.telemetry.details import tell_detail
 
 _log = logging.getLogger(__name__)
 

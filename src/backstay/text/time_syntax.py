@@ -28,7 +28,7 @@ from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import NamedTuple
 lazy from email.utils import parsedate_to_datetime
 
-from backstay.text.date_formats import with_24_hours, with_iso_date
+lazy from backstay.text.date_formats import with_24_hours, with_iso_date
 lazy from backstay.text.durations import read_length
 
 _DAYS = {"today": 0, "yesterday": 1}

@@ -11,8 +11,8 @@ from typing import NamedTuple
 from backstay.backups.agent.alert_receivers import Receiver, read_receiver, read_receivers
 from backstay.errors.findings import Finding
 from backstay.findings.backups import ALERT_UNRESOLVED
-from backstay.runtime.small_files import read_small
-from backstay.text.file_references import referenced_file
+lazy from backstay.runtime.small_files import read_small
+lazy from backstay.text.file_references import referenced_file
 
 
 class Unresolved(NamedTuple):

@@ -16,8 +16,6 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.backups.agent.alert_delivery import send
-from backstay.backups.agent.alert_formats import Message
 from backstay.backups.agent.alert_receivers import Receiver, Service
 from backstay.backups.agent.destination import NO_DRILL_CODES
 from backstay.backups.agent.etcd_health import EtcdHealth
@@ -28,6 +26,8 @@ from backstay.durable.state_directory import ClusterDirectory, StateDirectory
 from backstay.errors.suggest import OWN, decode_advice, encode_advice, suggest
 from backstay.findings.backups import CHANGES_UNSAVED
 from backstay.text.typed_json import from_json, to_json
+lazy from backstay.backups.agent.alert_delivery import send
+lazy from backstay.backups.agent.alert_formats import Message
 
 _log = logging.getLogger(__name__)
 REMIND_AFTER = timedelta(days=1)

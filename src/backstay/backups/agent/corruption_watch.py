@@ -24,7 +24,6 @@ from backstay.durable.notes import read_note, write_note
 from backstay.durable.state_directory import StateDirectory
 from backstay.repository.lineage.catalogue import listed_manifests, read_catalogue, read_manifest
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference
-from backstay.repository.lineage.point_states import as_stored
 from backstay.repository.notes.verification_results import PREFIX
 from backstay.repository.object_names import DAMAGE_REPORTS, RUNS
 from backstay.repository.points.damage import ESSENTIAL
@@ -32,6 +31,7 @@ from backstay.repository.repository import Repository
 from backstay.runtime import file_status
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.text.typed_json import from_json, to_json
+lazy from backstay.repository.lineage.point_states import as_stored
 
 _PAUSE = timedelta(minutes=30)
 """The time between two checks of a repository, unless it is a directory that each run uses for the change archive anyway."""

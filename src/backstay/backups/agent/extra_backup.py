@@ -17,7 +17,6 @@ from datetime import datetime, timedelta
 from functools import partial
 
 from backstay import errors
-from backstay.backups.agent.deletion_claims import claim_extra_backup, claim_notices
 from backstay.backups.agent.destination import ExtraBackup, Stored
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.plain_destination import OpenPlainCopy, PlainCopy
@@ -25,11 +24,8 @@ from backstay.backups.agent.repository_destination import OpenRepositoryCopy, Re
 from backstay.backups.agent.scheduler import CopyOutcome
 from backstay.backups.deletions.log import MANY_KEYS, Deletion, SavedState, as_time
 from backstay.backups.deletions.look import DeletionWatch
-from backstay.policy.deletions import is_within_allowance, of_last_day
 from backstay.policy.retention.policy import DAY, EXTRA_KEPT
 from backstay.repository import object_names
-from backstay.repository.archive.chains import checked_batch
-from backstay.repository.archive.reader import ArchiveReader
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.turns import ArchivedRange, TurnNotes
@@ -37,7 +33,11 @@ from backstay.repository.repository import Repository
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import Workers, outcome
 from backstay.telemetry.log import describe_failure
+lazy from backstay.backups.agent.deletion_claims import claim_extra_backup, claim_notices
 lazy from backstay.backups.create.live_snapshot import ReadCluster
+lazy from backstay.policy.deletions import is_within_allowance, of_last_day
+lazy from backstay.repository.archive.chains import checked_batch
+lazy from backstay.repository.archive.reader import ArchiveReader
 
 _log = logging.getLogger(__name__)
 

@@ -12,35 +12,35 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.destination import CheckResult, CopyState, ExtraBackup, MaintenanceResult, Stored
-from backstay.backups.agent.plain_state import INTACT, plain_state
 from backstay.backups.assessment.checks import assess
 from backstay.backups.assessment.last_report import save_report
 from backstay.backups.create.settings import BackupSettings
-from backstay.backups.plain.breaks import SavedState, compare_renamed
-from backstay.backups.plain.cleanup import clean
 from backstay.backups.plain.compress_encrypt import Sealing
 from backstay.backups.plain.destination import Destination, counts_for_schedule, examine, flaw_of_bytes, origin_at
 from backstay.backups.plain.file_names import PREFIX, free_time, parse_name, record_name
-from backstay.backups.plain.holds import held_file_findings
-from backstay.backups.plain.ledger import PlainLedger
 from backstay.backups.plain.origin import Origin
-from backstay.backups.plain.store import plain_breaks, store_parcel
-from backstay.backups.plain.upload import pack
-from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.room.spare_room import require_spare_room_for_file
 from backstay.durable import Disk
-from backstay.durable.nameless_file import NamelessFile
 from backstay.errors.findings import Finding
 from backstay.findings.backups import PLAIN_COPY_BAD
 from backstay.findings.repositories import DELETION_REFUSED
-from backstay.history.holds import warnings_among
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup, LastBackups
 from backstay.policy.plain_retention import Retention, Whose
 from backstay.policy.three_two_one import CopyStorage
-from backstay.snapshot.members import members_of
 from backstay.telemetry import SilentProgress
+lazy from backstay.backups.agent.plain_state import INTACT, plain_state
 lazy from backstay.backups.create.live_snapshot import ReadCluster
+lazy from backstay.backups.plain.breaks import SavedState, compare_renamed
+lazy from backstay.backups.plain.cleanup import clean
+lazy from backstay.backups.plain.holds import held_file_findings
+lazy from backstay.backups.plain.ledger import PlainLedger
+lazy from backstay.backups.plain.store import plain_breaks, store_parcel
+lazy from backstay.backups.plain.upload import pack
+lazy from backstay.backups.retention.confirmed_marks import confirmed_marks
+lazy from backstay.durable.nameless_file import NamelessFile
+lazy from backstay.history.holds import warnings_among
+lazy from backstay.snapshot.members import members_of
 
 _LOOKED_AT = 100
 """How many records are read at most to find a recent backup of another host."""

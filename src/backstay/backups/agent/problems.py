@@ -7,7 +7,7 @@ from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.errors.known_values import current_shell
 from backstay.errors.suggest import Command, Sentence
-from backstay.history.holds import Suspicion
+lazy from backstay.history.holds import Suspicion
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -16,8 +16,6 @@ from backstay.backups.agent import unsaved_changes
 from backstay.backups.agent.auth_changes import AuthChange, auth_findings, unsaved_change
 from backstay.backups.agent.destination import NO_DRILL_CODES, CopyState, Verified
 from backstay.backups.agent.etcd_health import EtcdHealth, recorded_outage
-from backstay.backups.agent.gaps import deadline_after_change
-from backstay.backups.agent.last_assessments import assessment_findings, describe_newest, divergence_findings
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.undelivered_alerts import UndeliveredAlert
@@ -28,7 +26,6 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known
 from backstay.errors.suggest import advice
-from backstay.findings.backup_contents import HISTORY_BREAK
 from backstay.findings.backups import (
     ADD_MAINTAIN,
     ARCHIVE_BEHIND,
@@ -58,12 +55,15 @@ from backstay.findings.backups import (
     VERIFICATION_OLD,
 )
 from backstay.findings.repositories import NAME_SHARED
-from backstay.history.events import Event, find_events
-from backstay.history.holds import Suspicion
 from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.repository.record.entries import OK, RETIRED, STALE, Entry, Kind
 from backstay.text.values import span_text
+lazy from backstay.backups.agent.gaps import deadline_after_change
+lazy from backstay.backups.agent.last_assessments import assessment_findings, describe_newest, divergence_findings
+lazy from backstay.findings.backup_contents import HISTORY_BREAK
+lazy from backstay.history.events import Event, find_events
+lazy from backstay.history.holds import Suspicion
 
 ARCHIVE_PAUSE = timedelta(minutes=2)
 

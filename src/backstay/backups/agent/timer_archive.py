@@ -21,7 +21,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.agent.deletion_claims import claim_extra_backup
 from backstay.backups.agent.destination import Stored
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.repository_destination import RepositoryCopy
@@ -35,8 +34,6 @@ from backstay.backups.create.host_state import lock_file
 from backstay.backups.room.spare_room import require_spare_room
 from backstay.durable.state_directory import StateDirectory
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.policy.archive import is_abandoned, may_restart
-from backstay.policy.deletions import of_last_day
 from backstay.policy.retention.policy import DAY
 from backstay.repository import object_names
 from backstay.repository.records import StoredRecord
@@ -45,11 +42,14 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 from backstay.runtime.workers import Workers, outcome
 from backstay.telemetry.log import describe_failure
+lazy from backstay.backups.agent.deletion_claims import claim_extra_backup
 lazy from backstay.backups.archive.follower import Follower
 lazy from backstay.backups.archive.service import timer_follower
 lazy from backstay.backups.create.live_snapshot import ReadCluster
 lazy from backstay.etcd.change_stream import newest_revision
 lazy from backstay.etcd.client import Client
+lazy from backstay.policy.archive import is_abandoned, may_restart
+lazy from backstay.policy.deletions import of_last_day
 lazy from backstay.snapshot.save.majority import with_majority_first
 
 _log = logging.getLogger(__name__)

@@ -22,20 +22,20 @@ from backstay.backups.agent.alerts import (
     Topic,
     open_problems,
 )
-from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem, Trouble
-from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
 from backstay.backups.agent.status import ClusterStatus
 from backstay.errors.findings import Alert, Finding, Severity
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.findings.backups import CHANGES_UNSAVED, HOST_SILENT, REVOKE_SILENT, RTO_BREACHED, RUN_KILLED, UNIT_FAILED
-from backstay.findings.catalogue import route_of
 from backstay.findings.repositories import DELETION_REFUSED
-from backstay.history.events import find_events
-from backstay.repository.notes.turns import Heartbeat
 from backstay.snapshot.verify import Level
 from backstay.text.values import span_text
+lazy from backstay.backups.agent.maintainer import MaintenanceReport
+lazy from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
+lazy from backstay.findings.catalogue import route_of
+lazy from backstay.history.events import find_events
+lazy from backstay.repository.notes.turns import Heartbeat
 
 Problems = Iterator[Problem]
 INTERRUPTED = errors.Interrupted.kind.code

@@ -15,7 +15,7 @@ from enum import IntEnum
 from backstay.formats.assessment import NOT_ASSESSED, Assessment
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.verification_results import Fact, PointFact
-from backstay.text.time_syntax import read_relative, read_time
+lazy from backstay.text.time_syntax import read_relative, read_time
 
 _LATEST = re.compile(r"latest(?:~([0-9]{1,5}))?")
 _SHORT_ID = re.compile(r"([0-9a-f]{6,15})-([1-9][0-9]*)")

@@ -12,20 +12,14 @@ from backstay.backups.all_copies.backups import BackupCopy, State
 from backstay.backups.all_copies.place import ArchivedChanges, Rules, end_of_locks, kept_backups
 from backstay.backups.create.host_state import WriterState
 from backstay.backups.retention.confirmed_marks import confirm_marks, confirmation
-from backstay.backups.retention.expired_batches import BATCH_AGE
-from backstay.backups.retention.mark import mark_by_hand, recallable, require_maintainer, undelete
-from backstay.backups.retention.object_lock import lock_held
-from backstay.backups.retention.plan import point_of
 from backstay.backups.retention.policy_check import read_marked_points, stored_runs
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.errors.findings import Finding
 from backstay.history.retained import gap_findings, left_behind, uncompared_points
 from backstay.policy.key_loss import MAX_KEY_LOSS
-from backstay.policy.retention.decide import Kept
 from backstay.policy.retention.forecast import expiry_of_points
 from backstay.policy.retention.policy import GRACE, Policy
 from backstay.repository import object_names
-from backstay.repository.archive.index import batches_in
 from backstay.repository.lineage.catalogue import (
     DAMAGE,
     Catalogue,
@@ -37,12 +31,18 @@ from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.releases import Release, put_release
 from backstay.repository.notes.tags import EXTRA_TAG, all_tags, put_tag, read_tags, tags_by_point
 from backstay.repository.notes.verification_results import failed_points, newest_by_point, read_facts
-from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import same_holds, with_extra_backups
 from backstay.repository.retention.holds import Hold, held_backups, put_hold, read_holds, release_hold
 from backstay.telemetry import Progress
 lazy from backstay.backups.restore.verify import verify
+lazy from backstay.backups.retention.expired_batches import BATCH_AGE
+lazy from backstay.backups.retention.mark import mark_by_hand, recallable, require_maintainer, undelete
+lazy from backstay.backups.retention.object_lock import lock_held
+lazy from backstay.backups.retention.plan import point_of
+lazy from backstay.policy.retention.decide import Kept
+lazy from backstay.repository.archive.index import batches_in
+lazy from backstay.repository.points.extra_backups import extra_backups
 lazy from backstay.snapshot.verify import Level
 
 _RUN_TAKES = timedelta(minutes=1)

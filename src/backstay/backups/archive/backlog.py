@@ -13,14 +13,14 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.archive.watch import Portion
 from backstay.durable import DurableFile, Held, LocalDisk, translated
-from backstay.durable.nameless_file import NamelessFile
 from backstay.etcd.change_stream import FIRST_KEY, PART_REVISIONS
 from backstay.etcd.client import Client
-from backstay.formats import mvcc
 from backstay.repository.records import StoredRecord
 from backstay.telemetry import SilentProgress
 from backstay.telemetry.log import describe_failure
 from backstay.text.values import Revision
+lazy from backstay.durable.nameless_file import NamelessFile
+lazy from backstay.formats import mvcc
 lazy from backstay.snapshot.opened import OpenedStore
 lazy from backstay.snapshot.opened.open import open_nameless
 lazy from backstay.snapshot.save.stream import receive

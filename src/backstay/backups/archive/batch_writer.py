@@ -16,13 +16,13 @@ from backstay.backups.archive.uploader import Sender
 from backstay.backups.create.create import trusted_key
 from backstay.backups.create.host_state import WriterState
 from backstay.crypto.object_encryption import SALT_SIZE
-from backstay.formats import mvcc
 from backstay.repository import object_names
 from backstay.repository.archive.batches import Sealing, write_batch
 from backstay.repository.archive.notes import Notes, Pair, as_samples
 from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
+lazy from backstay.formats import mvcc
 
 _RECORD_COST = 20
 _LEFT_BY_PRUNING = 3

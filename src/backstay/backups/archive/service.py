@@ -15,7 +15,6 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.archive.backlog import SharedSnapshot
 from backstay.backups.archive.batch_writer import Cutter
-from backstay.backups.archive.daily_backup import DailyBackups
 from backstay.backups.archive.follower import Follower, FollowerStatus, Intervals
 from backstay.backups.archive.member_reader import Members
 from backstay.backups.archive.root_backup import archive_directory, newest_root
@@ -34,6 +33,7 @@ from backstay.policy.retention.policy import Policy
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
 from backstay.telemetry import SilentProgress
+lazy from backstay.backups.archive.daily_backup import DailyBackups
 
 _RENEWED_AFTER = 3600.0
 _RETRIES_BEFORE_RENEWAL = 30

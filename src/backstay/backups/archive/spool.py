@@ -28,8 +28,8 @@ from backstay.durable.room import NOTE_BYTES
 from backstay.repository import object_names
 from backstay.repository.archive.batches import Batch, open_batch
 from backstay.repository.repository import Repository
-from backstay.repository.run.writer import WrittenRun
 from backstay.runtime import file_status
+lazy from backstay.repository.run.writer import WrittenRun
 
 MOST_BYTES = 2 << 30
 

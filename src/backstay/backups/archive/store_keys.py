@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable, Iterator
 
 from backstay.backups.archive.continuity import HistoryEndsError
 from backstay.backups.archive.root_backup import Root
-from backstay.formats import mvcc
-from backstay.formats.encryption_metadata import MARK, name_of
 from backstay.repository.records import StoredRecord
+lazy from backstay.formats import mvcc
+lazy from backstay.formats.encryption_metadata import MARK, name_of
 
 ReadValue = Callable[[bytes, int], bytes | None]
 """The value that a client gets for a key at a revision; None if etcd does not have it any more."""

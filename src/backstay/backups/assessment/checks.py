@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from backstay.backups.assessment.findings import findings_of
 from backstay.backups.assessment.last_report import AssessmentReport, read_newest_report, read_report
 from backstay.backups.companions.paths import ENCRYPTION, MANIFEST, PKI, TOKEN, has_cluster_keys, has_encryption_keys
 from backstay.backups.create.settings import BackupSettings
@@ -11,6 +10,7 @@ from backstay.errors.findings import Finding, Severity
 from backstay.formats.assessment import Answer, Assessment
 from backstay.repository.points.companions import CompanionFile, CompanionSet
 from backstay.runtime.clock import SystemClock
+lazy from backstay.backups.assessment.findings import findings_of
 lazy from backstay.backups.assessment.lost_files import find_lost, lost_findings
 lazy from backstay.backups.assessment.readable import Readable, check_readable
 lazy from backstay.backups.companions.gaps import gaps

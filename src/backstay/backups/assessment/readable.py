@@ -20,11 +20,11 @@ from backstay.kube.encryption.readability import Outcome, Readability, ValueGrou
 from backstay.kube.keys import PREFIXES
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
-from backstay.sources.key_text import key_text
 from backstay.text.plural import counted
 lazy from backstay.backups.companions.host_keys import HostKeys, read_host_keys
 lazy from backstay.host.discovery import HostFiles, discover
 lazy from backstay.kube.encryption.configuration import read_configuration
+lazy from backstay.sources.key_text import key_text
 
 _MOST_NAMED = 5
 

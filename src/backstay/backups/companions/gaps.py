@@ -3,13 +3,13 @@
 from collections.abc import Sequence
 from pathlib import Path
 
-from backstay.backups.companions.collect import survey
 from backstay.backups.companions.paths import ENCRYPTION, PKI, TOKEN
 from backstay.backups.companions.places import keys_of, layout_of
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import share_an_endpoint
 from backstay.findings.backup_contents import AUTHORITY_KEY_ELSEWHERE, COMPANIONS_NOT_CONFIGURED
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
+lazy from backstay.backups.companions.collect import survey
 
 _SECRETS = (ENCRYPTION, TOKEN, PKI)
 """The kinds that nobody can create again, the most important first."""

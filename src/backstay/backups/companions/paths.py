@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
-from backstay.formats.go_yaml import yaml_text
+lazy from backstay.formats.go_yaml import yaml_text
 lazy from backstay.kube.encryption.talos import as_encryption_configuration
 lazy from backstay.repository.points.companions import CompanionFile
 

@@ -25,7 +25,6 @@ from backstay.backups.companions.paths import (
     PKI,
     TOKEN,
 )
-from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import (
     EtcdHost,
     HostFiles,
@@ -41,7 +40,8 @@ from backstay.host.discovery.installation import CONTROL_PLANE
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_CONFIGURATION
-from backstay.text.file_references import POD_SECRETS, referenced_file
+lazy from backstay.formats.go_yaml import load_yaml
+lazy from backstay.text.file_references import POD_SECRETS, referenced_file
 
 STATIC_POD_RESOURCES = "/etc/kubernetes/static-pod-resources"
 """OpenShift has a directory here for each revision of each static pod."""

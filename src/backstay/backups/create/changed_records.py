@@ -18,11 +18,11 @@ from typing import NamedTuple, cast
 from backstay.errors import BackstayError
 from backstay.history.fingerprint import Fingerprint, fingerprint_of
 from backstay.repository.points.source import Classification, Classifier
-from backstay.runtime import native
 from backstay.runtime.closeable import Closing
-from backstay.snapshot import native_walk
 from backstay.snapshot.canonical import CanonicalFile, build_canonical
 from backstay.snapshot.opened import OpenedStore, open_file
+lazy from backstay.runtime import native
+lazy from backstay.snapshot import native_walk
 
 
 class Computed(NamedTuple):

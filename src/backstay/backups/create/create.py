@@ -12,22 +12,13 @@ from itertools import pairwise
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.archive.lost_changes import OwnBatches, find_lost_changes
 from backstay.backups.archive.root_backup import archive_directory, expect_archive, put_root
-from backstay.backups.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
 from backstay.backups.assessment.checks import Assessed, assess
 from backstay.backups.assessment.last_report import save_report
 from backstay.backups.create.changed_records import Computed
-from backstay.backups.create.comparison import break_check
 from backstay.backups.create.host_state import WriterState
-from backstay.backups.create.ledger import RepositoryLedger
-from backstay.backups.create.lineage_choice import first_lineage, lineage_change
 from backstay.backups.create.live_snapshot import BackupSource, ReadCluster
-from backstay.backups.create.recovery_entries import recovery_entries
-from backstay.backups.create.renamed_clusters import retire_former_names
 from backstay.backups.create.settings import BackupOptions, BackupSettings
-from backstay.backups.retention.object_lock import lock
-from backstay.blobs.capability_probe import require_writable
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, require_room
@@ -35,41 +26,50 @@ from backstay.durable.room import MOVE_SCRATCH, spare_memory
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
-from backstay.findings.backup_contents import BACKUP_NOT_REMEMBERED
 from backstay.findings.backups import SLOT_MISSING
 from backstay.formats import hashkv, schema
 from backstay.formats.bbolt import Buffer, Leaf
-from backstay.formats.encryption_metadata import decode_sealing_note
 from backstay.formats.hashkv import CURRENT_RULE
-from backstay.history.break_check import BreakCheck
 from backstay.history.breaks import Break
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
-from backstay.history.ledger import Compared
-from backstay.repository import compression, object_names
-from backstay.repository.compression import BASE_LEVEL, pack
 from backstay.repository.lineage.commit import require_seen
-from backstay.repository.lineage.lineage_ids import lineage_of
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
 from backstay.repository.lineage.public_facts import PublicFacts
 from backstay.repository.points.companions import CompanionsDraft, StoredCompanions
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
 from backstay.repository.points.incremental import newest_lineage
-from backstay.repository.points.store_keys import with_store_keys
-from backstay.repository.points.writer import back_up
-from backstay.repository.record.events import record_backup
 from backstay.repository.records import record_of
 from backstay.repository.repository import Entropy, Repository
-from backstay.runtime import file_status, native
 from backstay.runtime.clock import Clock
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
-from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import OpenedStore
-from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.verify import Level, judge
-from backstay.sources.key_text import key_text
 from backstay.telemetry import Progress
 from backstay.text.values import size_text
+lazy from backstay.backups.archive.lost_changes import OwnBatches, find_lost_changes
+lazy from backstay.backups.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
+lazy from backstay.backups.create.comparison import break_check
+lazy from backstay.backups.create.ledger import RepositoryLedger
+lazy from backstay.backups.create.lineage_choice import first_lineage, lineage_change
+lazy from backstay.backups.create.recovery_entries import recovery_entries
+lazy from backstay.backups.create.renamed_clusters import retire_former_names
+lazy from backstay.backups.retention.object_lock import lock
+lazy from backstay.blobs.capability_probe import require_writable
+lazy from backstay.findings.backup_contents import BACKUP_NOT_REMEMBERED
+lazy from backstay.formats.encryption_metadata import decode_sealing_note
+lazy from backstay.history.break_check import BreakCheck
+lazy from backstay.history.ledger import Compared
+lazy from backstay.repository import compression, object_names
+lazy from backstay.repository.compression import BASE_LEVEL, pack
+lazy from backstay.repository.lineage.lineage_ids import lineage_of
+lazy from backstay.repository.points.store_keys import with_store_keys
+lazy from backstay.repository.points.writer import back_up
+lazy from backstay.repository.record.events import record_backup
+lazy from backstay.runtime import file_status, native
+lazy from backstay.snapshot.members import members_of
+lazy from backstay.snapshot.opened.downloads import shown
+lazy from backstay.sources.key_text import key_text
 
 _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
 """Damage of the list of free pages, which is not needed to read records."""

@@ -37,15 +37,19 @@ from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
 from backstay.crypto.signatures import SigningKey, read_document, read_signing_key
 from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
-from backstay.durable.git_trees import hide_from_git
 from backstay.durable.state_directory import SIGNING_KEY, StateDirectory
 from backstay.errors.suggest import advice
-from backstay.formats.deletion import MassDeletion
 from backstay.repository import object_names
 from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.manifest import Manifest, RunReference
-from backstay.repository.points.companions import StoredCompanions
-from backstay.repository.points.writer_state import (
+from backstay.repository.repository import Entropy, Repository, new_epoch, trust_rolled_back
+from backstay.runtime import file_status
+lazy from backstay.durable.git_trees import hide_from_git
+lazy from backstay.formats.deletion import MassDeletion
+lazy from backstay.history.last_backups import LastBackup, LastBackups
+lazy from backstay.repository.lineage.catalogue import Catalogue
+lazy from backstay.repository.points.companions import StoredCompanions
+lazy from backstay.repository.points.writer_state import (
     RememberedPoint,
     WriterMemory,
     decode_based_at,
@@ -53,10 +57,6 @@ from backstay.repository.points.writer_state import (
     decode_revision,
     encode_memory,
 )
-from backstay.repository.repository import Entropy, Repository, new_epoch, trust_rolled_back
-from backstay.runtime import file_status
-lazy from backstay.history.last_backups import LastBackup, LastBackups
-lazy from backstay.repository.lineage.catalogue import Catalogue
 
 _POINT = re.compile(rf"point-.+-{object_names.LINEAGE}-[0-9]{{16}}")
 _SEEN = re.compile(rf"seen-({object_names.LINEAGE})-([0-9]{{16}})")

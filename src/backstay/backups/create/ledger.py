@@ -8,14 +8,11 @@ from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.backups.create.host_state import WriterState
-from backstay.backups.create.restored_keys import RepositoryDeletionHolds
 from backstay.formats.comparison import NOT_COMPARED
 from backstay.formats.recovery_record import RecoveryRecord
-from backstay.history.breaks import Break, deciding_recovery
 from backstay.history.chain import Measures
 from backstay.history.key_loss import KeyCount
 from backstay.history.last_backups import LastBackup
-from backstay.history.ledger import BreakHold, Compared, KnownBreaks, LastCopy, ReleaseReason
 from backstay.history.proof import StoredBackup
 from backstay.history.retained import (
     held_before_breaks,
@@ -42,6 +39,9 @@ from backstay.repository.retention.break_holds import (
 )
 from backstay.repository.retention.holds import Hold, release_hold
 from backstay.runtime.clock import Clock
+lazy from backstay.backups.create.restored_keys import RepositoryDeletionHolds
+lazy from backstay.history.breaks import Break, deciding_recovery
+lazy from backstay.history.ledger import BreakHold, Compared, KnownBreaks, LastCopy, ReleaseReason
 
 _CLOCKS_DIFFER = timedelta(hours=1)
 

@@ -18,12 +18,12 @@ from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.snapshot.save import SaveReport, saved_without_name
 from backstay.snapshot.save.majority import from_majority
-from backstay.snapshot.save.member_choice import ChosenMember, running_source
 from backstay.telemetry import Progress
-from backstay.telemetry.details import tell_detail
 from backstay.text.values import hex_id
 lazy from backstay.etcd.change_stream import newest_revision
 lazy from backstay.etcd.client import Client
+lazy from backstay.snapshot.save.member_choice import ChosenMember, running_source
+lazy from backstay.telemetry.details import tell_detail
 
 
 @dataclass(frozen=True, slots=True)

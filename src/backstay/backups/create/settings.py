@@ -10,9 +10,9 @@ from backstay.history.key_loss import CountsSince
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
 from backstay.repository.points.companions import CompanionSet
-from backstay.repository.points.incremental import BaseRule
 from backstay.runtime import machine
 lazy from backstay.backups.companions.collect import collect_available
+lazy from backstay.repository.points.incremental import BaseRule
 
 USUAL_CLUSTER = "etcd"
 

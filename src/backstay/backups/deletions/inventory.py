@@ -4,13 +4,13 @@ import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from backstay.backups.deletions.changes import Change
-from backstay.etcd.client import Client
-from backstay.etcd.messages.results import Header, KeyValue
-from backstay.etcd.messages.transactions import prefix_end
 from backstay.formats.deletion_timestamp import creation_time, is_terminating
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
-from backstay.sources.live_history import as_stored
+lazy from backstay.backups.deletions.changes import Change
+lazy from backstay.etcd.client import Client
+lazy from backstay.etcd.messages.results import Header, KeyValue
+lazy from backstay.etcd.messages.transactions import prefix_end
+lazy from backstay.sources.live_history import as_stored
 
 NAMESPACES = tuple(f"{prefix.decode()}namespaces/" for prefix in KUBERNETES_PREFIXES)
 DEFINITIONS = tuple(

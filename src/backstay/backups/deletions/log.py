@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
-from backstay.policy.deletions import ESTABLISHED
+lazy from backstay.policy.deletions import ESTABLISHED
 
 MANY_KEYS = ""
 """The `key` of a deletion that was found by the number of its keys."""

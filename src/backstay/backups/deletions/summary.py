@@ -7,9 +7,9 @@ from datetime import datetime
 
 from backstay.backups.deletions.log import Deletion, as_time
 from backstay.errors.suggest import OWN, Command, advice, arguments, fragment, options, suggest
-from backstay.history.events import Event
 from backstay.text.plural import counted
 from backstay.text.times import day_text, moment_text
+lazy from backstay.history.events import Event
 
 MOST_SHOWN = 3
 """A screen about something else shows only the largest deletions."""

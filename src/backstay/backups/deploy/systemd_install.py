@@ -11,14 +11,14 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.deploy.deployment import deployment_name
-from backstay.backups.deploy.systemd import UNIT_ENDINGS
 from backstay.durable import Disk, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
-from backstay.host.systemd import Systemd
 from backstay.runtime import file_status
 from backstay.telemetry import Reporter
+lazy from backstay.backups.deploy.systemd import UNIT_ENDINGS
+lazy from backstay.host.systemd import Systemd
 
 UNITS = "etc/systemd/system"
 """The directory for the units of an administrator, below the root of the host."""

@@ -11,8 +11,8 @@ lazy from compression import zstd
 
 from backstay.crypto import Recipients
 from backstay.durable import translated
-from backstay.durable.nameless_file import NamelessFile
 from backstay.telemetry import Progress
+lazy from backstay.durable.nameless_file import NamelessFile
 
 _CHUNK_BYTES = 1 << 20
 

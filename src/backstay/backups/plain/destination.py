@@ -30,9 +30,9 @@ from backstay.blobs.local import LocalStore
 from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
 from backstay.history.proof import Releases, StoredBackup, uncompared
 from backstay.policy.plain_retention import BackupFile, Whose
-from backstay.runtime.small_files import read_small
 from backstay.snapshot import opened
 from backstay.snapshot.verify import Level, verify
+lazy from backstay.runtime.small_files import read_small
 
 
 @dataclass(frozen=True, slots=True)

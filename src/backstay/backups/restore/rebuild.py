@@ -21,20 +21,20 @@ from typing import Protocol
 from backstay import errors
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import DurableFile
-from backstay.durable.writeback import Flushing
-from backstay.formats import mvcc, schema
-from backstay.formats.hashkv import CURRENT_RULE, HashFeed
-from backstay.repository.external_sort import RecordSorter, by_revision
-from backstay.repository.points.merge import compacted_entries
-from backstay.repository.points.native_records import sorted_point
-from backstay.repository.points.reader import PointReader, VerifyingReader
 from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.repository import Entropy
-from backstay.runtime import native
 from backstay.snapshot.canonical import CanonicalFile, Element, SnapshotFile, build_canonical
-from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import LeaseId, Revision
+lazy from backstay.durable.writeback import Flushing
+lazy from backstay.formats import mvcc, schema
+lazy from backstay.formats.hashkv import CURRENT_RULE, HashFeed
+lazy from backstay.repository.external_sort import RecordSorter, by_revision
+lazy from backstay.repository.points.merge import compacted_entries
+lazy from backstay.repository.points.native_records import sorted_point
+lazy from backstay.repository.points.reader import PointReader, VerifyingReader
+lazy from backstay.runtime import native
+lazy from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS
 
 _BATCH = 256
 

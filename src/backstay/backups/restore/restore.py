@@ -15,24 +15,24 @@ from backstay import errors
 from backstay.backups.restore.rebuild import Rebuilt, rebuilt_into
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import Disk, DurableFile, durable_file, require_room, temporary_file, translated
-from backstay.durable.nameless_file import DrillDisk
 from backstay.durable.room import spare_memory
-from backstay.formats.hashkv import CURRENT_RULE
 from backstay.repository.lineage.manifest import Manifest, PointFacts
-from backstay.repository.points.native_records import spilled_bytes
-from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
-from backstay.runtime import file_status, native
 from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.canonical import ReadBack
-from backstay.snapshot.inspect import Trailer, inspect
 from backstay.snapshot.opened import OpenedStore, open_file
-from backstay.snapshot.opened.open import open_nameless
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, Target
-from backstay.snapshot.version_gaps import compact_revision_without_gaps, describe_closed_gaps, write_without_gaps
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
+lazy from backstay.durable.nameless_file import DrillDisk
+lazy from backstay.formats.hashkv import CURRENT_RULE
+lazy from backstay.repository.points.native_records import spilled_bytes
+lazy from backstay.repository.points.reader import PointReader
+lazy from backstay.runtime import file_status, native
+lazy from backstay.snapshot.inspect import Trailer, inspect
+lazy from backstay.snapshot.opened.open import open_nameless
+lazy from backstay.snapshot.version_gaps import compact_revision_without_gaps, describe_closed_gaps, write_without_gaps
 
 FILE_MODE = 0o600
 

@@ -14,13 +14,10 @@ from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
 from backstay.findings.repositories import OBJECTS_UNUSED, POINT_UNAUTHENTIC
 from backstay.repository import object_names
-from backstay.repository.archive.index import is_log
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import Fact, PointFact, put_fact, rank
-from backstay.repository.points.reader import VerifyingReader
 from backstay.repository.record.entries import OK, Entry, Kind
-from backstay.repository.record.events import record
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.pins import pinned
 from backstay.runtime.clock import Clock, SystemClock
@@ -28,6 +25,9 @@ from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
 lazy from backstay.backups.restore.drill import DrillReport
 lazy from backstay.backups.restore.drill_backup import failed, finding_of
+lazy from backstay.repository.archive.index import is_log
+lazy from backstay.repository.points.reader import VerifyingReader
+lazy from backstay.repository.record.events import record
 
 NO_KEY = "this host has no signing key"
 

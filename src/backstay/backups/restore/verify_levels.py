@@ -18,7 +18,6 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.restore.rebuild import rebuild
 from backstay.errors.findings import Finding, Severity
 from backstay.findings.repositories import (
     POINT_INCOHERENT,
@@ -32,16 +31,17 @@ from backstay.repository import object_names
 from backstay.repository.damage_reports import stored_sha256
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest, RunReference, SlotReference
-from backstay.repository.lineage.point_states import as_promised
 from backstay.repository.lineage.references import Reference
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.points.damage import expected_sha256, is_accepted_loss, needed_slots
-from backstay.repository.points.native_records import proven_revisions
-from backstay.repository.points.reader import RESTORED_CLASSES, PointReader, VerifyingReader
 from backstay.repository.repository import Entropy, Repository
-from backstay.runtime import native
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress
+lazy from backstay.backups.restore.rebuild import rebuild
+lazy from backstay.repository.lineage.point_states import as_promised
+lazy from backstay.repository.points.native_records import proven_revisions
+lazy from backstay.repository.points.reader import RESTORED_CLASSES, PointReader, VerifyingReader
+lazy from backstay.runtime import native
 
 _DAMAGE = (errors.ObjectDamaged, errors.ObjectMissing, errors.ChainBroken, errors.SignatureWrong)
 UNREADABLE = (*_DAMAGE, errors.KeyUnavailable, errors.PointUnproven, errors.FormatInvalid)

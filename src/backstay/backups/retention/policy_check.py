@@ -14,12 +14,8 @@ from datetime import datetime, timedelta
 from operator import attrgetter
 
 from backstay.backups.retention.confirmed_marks import confirmation
-from backstay.backups.retention.plan import point_of
 from backstay.blobs.interface import Blob
 from backstay.history.retained import uncompared_points
-from backstay.policy.retention.decide import Kept, decide, fading_points
-from backstay.policy.retention.expiry import kept_until
-from backstay.policy.retention.guards import LARGEST_SHARE
 from backstay.policy.retention.policy import Policy
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import Catalogue
@@ -28,10 +24,14 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import still_readable
 from backstay.repository.notes.verification_results import Fact, failed_points, newest_by_point, rank, read_facts
 from backstay.repository.points.damage import damaged_points, lost_points
-from backstay.repository.points.extra_backups import extra_backups
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import with_extra_backups
 from backstay.repository.retention.holds import read_holds
+lazy from backstay.backups.retention.plan import point_of
+lazy from backstay.policy.retention.decide import Kept, decide, fading_points
+lazy from backstay.policy.retention.expiry import kept_until
+lazy from backstay.policy.retention.guards import LARGEST_SHARE
+lazy from backstay.repository.points.extra_backups import extra_backups
 
 _TIME = attrgetter("time")
 

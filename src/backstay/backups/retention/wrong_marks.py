@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from backstay.backups.retention.policy_check import all_marks, marks_of
 from backstay.policy.retention.policy import Policy
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.maintenance_changes import Expiry, is_by_hand
 from backstay.repository.lineage.manifest import Manifest
+lazy from backstay.backups.retention.policy_check import all_marks, marks_of
 
 
 @dataclass(frozen=True, slots=True)

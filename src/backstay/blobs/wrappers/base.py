@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from datetime import datetime
 
-from backstay.blobs.interface import (
+lazy from backstay.blobs.interface import (
     Blob,
     BlobStore,
     Chunks,

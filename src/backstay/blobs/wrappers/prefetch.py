@@ -9,7 +9,7 @@ most `2 * at_once` results are in memory.
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+lazy from concurrent.futures import Future, ThreadPoolExecutor
 
 from backstay.errors.known_values import with_known_values
 

@@ -3,9 +3,9 @@
 import threading
 from collections.abc import Sequence
 
-from backstay.blobs.interface import CHUNK_BYTES, Blob, BlobStore, Chunks, Content, list_after, observed
 from backstay.blobs.wrappers.base import ForwardingStore
 from backstay.runtime.clock import Clock
+lazy from backstay.blobs.interface import CHUNK_BYTES, Blob, BlobStore, Chunks, Content, list_after, observed
 
 
 class Rate:

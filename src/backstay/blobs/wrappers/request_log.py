@@ -9,8 +9,8 @@ from datetime import datetime
 from backstay import errors
 from backstay.blobs.interface import Blob, BlobStore, Chunks, Content, StagedBlob, StagingStore, list_after
 from backstay.blobs.wrappers.base import ForwardingStore
-from backstay.telemetry.log import Stopwatch, log_request
 from backstay.text.plural import counted
+lazy from backstay.telemetry.log import Stopwatch, log_request
 
 _log = logging.getLogger(__name__)
 

@@ -15,7 +15,6 @@ from backstay.backups.companions.paths import LAYOUTS
 from backstay.backups.create.create import BackupPlan, plan_backup
 from backstay.backups.create.settings import BackupOptions
 from backstay.cli import invocation
-from backstay.cli.commands.restore.companions import companion_plain
 from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.packed_snapshots import adopt_log_option
 from backstay.cli.options.repository import RepositoryCall, repository_command
@@ -34,15 +33,16 @@ from backstay.repository.notes.tags import require_tag
 from backstay.repository.retention.holds import LONGEST_REASON
 from backstay.resolve.breaks import warn_of, warn_of_breaks
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.default_repository import configured_repositories
 from backstay.resolve.repository_names import look_up
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.sources import LIVE
 from backstay.text.plural import counted, enumerated
 from backstay.text.values import size_text
+lazy from backstay.cli.commands.restore.companions import companion_plain
 lazy from backstay.config.model import Cluster
 lazy from backstay.daemon.options import RunOptions
 lazy from backstay.daemon.single_run import back_up_now
+lazy from backstay.resolve.default_repository import configured_repositories
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,12 +10,9 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.keys import is_secret
-from backstay.cli.commands.kube.hidden_secrets import HIDDEN_NOTE
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
 from backstay.cli.options.sources import source_options
-from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.tables import pairs, printable
 from backstay.cli.output.terminal import terminal_text
 from backstay.errors.suggest import advice
 from backstay.formats.mvcc import KeyValue, Record
@@ -24,6 +21,9 @@ from backstay.resolve.store_keys import decrypted
 from backstay.sources import key_bytes, key_text
 from backstay.sources.key_text import hex_lines
 from backstay.text.values import Revision, hex_id
+lazy from backstay.cli.commands.kube.hidden_secrets import HIDDEN_NOTE
+lazy from backstay.cli.output.json_yaml import Plain
+lazy from backstay.cli.output.tables import pairs, printable
 
 
 class ValueForm(Enum):

@@ -15,19 +15,19 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.cli.options.shared import Format
 from backstay.cli.options.sources import source_options
-from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import Align, columns, printable
 from backstay.formats.mvcc import KeyValue
 from backstay.resolve.sources import Sources
 from backstay.sources import Entry, Selection, Source, key_bytes, key_text
-from backstay.sources.tombstones import DeletedKey, deleted_keys
 from backstay.text.values import Revision
+lazy from backstay.cli.output.json_yaml import Plain
+lazy from backstay.cli.output.tables import Align, columns, printable
 lazy from backstay.kube.decode import ObjectDecoder
 lazy from backstay.kube.keys import Layout
 lazy from backstay.kube.objects.inventory import beginnings
 lazy from backstay.kube.redaction import redact
 lazy from backstay.kube.release import OLDEST
+lazy from backstay.sources.tombstones import DeletedKey, deleted_keys
 
 _ROWS_AT_ONCE = 500
 _SHOWN_BYTES = 60

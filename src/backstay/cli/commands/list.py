@@ -14,7 +14,6 @@ from backstay.backups.retention.policy_check import notice, read_marked_points
 from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.cli.options.shared import Format, switch_option
-from backstay.cli.output.archive_spans import spans_plain, spans_table
 from backstay.cli.output.backups import (
     SEALED,
     say_other_clusters,
@@ -28,20 +27,21 @@ from backstay.cli.output.tables import Align, Cell, columns, printable
 from backstay.cli.output.times import ZONE_NOTE, time_cell
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import advice, arguments
-from backstay.findings.repositories import ARCHIVE_DAMAGED
 from backstay.history.retained import left_behind
 from backstay.jobs.backup.all_copies import AllCopies
 from backstay.repository.archive.spans import ArchivedSpan, archived_spans
-from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import rank
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import warn_of_breaks, warn_of_shared_names
-from backstay.resolve.folders import is_folder
 from backstay.text.plural import counted
 from backstay.text.times import need_seconds
 from backstay.text.values import size_text
+lazy from backstay.cli.output.archive_spans import spans_plain, spans_table
 lazy from backstay.cli.output.folder import show_listed
+lazy from backstay.findings.repositories import ARCHIVE_DAMAGED
+lazy from backstay.repository.archive.timeline import Timeline
+lazy from backstay.resolve.folders import is_folder
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

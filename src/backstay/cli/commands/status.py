@@ -9,13 +9,13 @@ from backstay.backups.agent.status_summary import worst_first
 from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import chosen_files
-from backstay.cli.output.repository_status import repository_statuses
 from backstay.cli.output.status import status_text
 from backstay.cli.output.status_fields import as_plain
 lazy from backstay.backups.agent.metrics import exposition, status_samples
 lazy from backstay.backups.agent.metrics_export import write_textfile
 lazy from backstay.cli.commands.console.site import write_status
 lazy from backstay.cli.commands.status_hosts import show_hosts
+lazy from backstay.cli.output.repository_status import repository_statuses
 lazy from backstay.durable import LocalDisk
 lazy from backstay.jobs.status.configured import configured_statuses
 

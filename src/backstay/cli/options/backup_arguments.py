@@ -27,18 +27,18 @@ from backstay.cli.grammar import (
 )
 from backstay.cli.invocation import Invocation
 from backstay.cli.options.option_groups import CommandBody, Family, attach
-from backstay.resolve.default_repository import (
+from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import Named, configuration_file
+lazy from backstay.config.parser import load
+lazy from backstay.config.problems import nearest
+lazy from backstay.kube.resources import Resources
+lazy from backstay.resolve.default_repository import (
     configured_repositories,
     is_backup_name,
     is_latest,
     name_as_source,
     repository_of,
 )
-from backstay.resolve.repositories import Access
-from backstay.resolve.repository_names import Named, configuration_file
-lazy from backstay.config.parser import load
-lazy from backstay.config.problems import nearest
-lazy from backstay.kube.resources import Resources
 lazy from backstay.resolve.sources import Sources
 
 IMPLIED_SOURCE = "backstay.implied_source"

@@ -20,10 +20,10 @@ from backstay.cli import invocation
 from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.output.reporter import Reporting
-from backstay.resolve.folders import chosen_snapshot, needs_choice
 from backstay.resolve.identities import unpacking_with
 from backstay.snapshot.opened import OpenedStore, Unpacking
 lazy from backstay.resolve.buckets import local_snapshot
+lazy from backstay.resolve.folders import chosen_snapshot, needs_choice
 lazy from backstay.resolve.repositories import Access
 
 SOURCE = "Source"

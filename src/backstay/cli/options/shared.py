@@ -28,13 +28,13 @@ import click
 from backstay import errors
 from backstay.cli import invocation
 from backstay.cli.grammar import Option, SwitchOption
-from backstay.cli.options.option_groups import FLAGS, CommandBody, Family, attach, given_flags
 from backstay.cli.output.reporter import LogFormat, ProgressMode, Reporting
-from backstay.durable import unsupported_operations
-from backstay.resolve import forwarding
-from backstay.resolve.connection_options import ConnectionSettings, duration_seconds, password_required, resolve
-from backstay.runtime import file_status
+lazy from backstay.cli.options.option_groups import FLAGS, CommandBody, Family, attach, given_flags
 lazy from backstay.config.search_path import find
+lazy from backstay.durable import unsupported_operations
+lazy from backstay.resolve import forwarding
+lazy from backstay.resolve.connection_options import ConnectionSettings, duration_seconds, password_required, resolve
+lazy from backstay.runtime import file_status
 lazy from backstay.text.time_syntax import read_time
 
 CONNECTION = "Connection (also from BACKSTAY_* and ETCDCTL_* variables)"

@@ -5,17 +5,17 @@ from datetime import datetime
 from functools import partial
 from string import Formatter
 
-from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import Cell, printable
 from backstay.cli.output.times import day, moment
 from backstay.cli.output.times import time_plain as time_plain
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest, PointFacts
-from backstay.repository.notes.tags import all_tags
 from backstay.text.plural import counted
 from backstay.text.values import Revision, compaction_text, size_text
+lazy from backstay.cli.output.json_yaml import Plain
 lazy from backstay.repository.archive.timeline import State
+lazy from backstay.repository.notes.tags import all_tags
 lazy from backstay.repository.notes.verification_results import Fact, PointFact
 
 SEALED = Cell("encrypted", "-")

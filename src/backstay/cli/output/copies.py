@@ -14,7 +14,7 @@ from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.times import time_plain
 from backstay.errors import ExitStatus
-from backstay.jobs.backup.all_copies import AllCopies
+lazy from backstay.jobs.backup.all_copies import AllCopies
 
 
 def copy_plain(copy: BackupCopy) -> dict[str, Plain]:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
 
-from backstay.cli.output.tables import Align, cell_width, pad
+lazy from backstay.cli.output.tables import Align, cell_width, pad
 
 
 @dataclass(frozen=True, slots=True)

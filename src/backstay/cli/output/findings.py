@@ -6,11 +6,11 @@ the table.
 
 from collections.abc import Iterable
 
-from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import is_screen, paragraph
 from backstay.cli.output.tables import columns, printable
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
+lazy from backstay.cli.output.json_yaml import Plain
 
 HEADER = ("SEVERITY", "CODE", "SUBJECT", "EVIDENCE")
 

@@ -16,11 +16,11 @@ import click
 
 from backstay.cli import invocation
 from backstay.cli.diagnostic_log import printed_log
-from backstay.cli.output.terminal import coloured, escape, escape_message, wants_colours
-from backstay.runtime.clock import Clock, SystemClock
-from backstay.telemetry.progress import LoggedProgress, Progress, SilentProgress
 lazy from backstay.cli.output.line_wrap import fitted, from_here, paragraph
 lazy from backstay.cli.output.progress_bar import BarProgress
+lazy from backstay.cli.output.terminal import coloured, escape, escape_message, wants_colours
+lazy from backstay.runtime.clock import Clock, SystemClock
+lazy from backstay.telemetry.progress import LoggedProgress, Progress, SilentProgress
 
 PATIENCE_SECONDS = 1.0
 """The time before a waiting user gets a progress display."""

@@ -7,10 +7,9 @@ import click
 
 from backstay.cli import invocation
 from backstay.cli.options.shared import Format
-from backstay.cli.output.json_yaml import json_text
 from backstay.cli.output.line_wrap import fitted, from_here
 from backstay.cli.output.terminal import coloured, escape, terminal_text, wants_colours
-lazy from backstay.cli.output.json_yaml import yaml_text
+lazy from backstay.cli.output.json_yaml import json_text, yaml_text
 
 
 def show(value: object, output: Format, table: Callable[[], str]) -> None:

@@ -7,7 +7,7 @@ from backstay.backups.agent.status import ClusterStatus, CopyStatus
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.deletions import summary_plain
 from backstay.cli.output.findings import findings_plain
-from backstay.cli.output.json_yaml import Plain
+lazy from backstay.cli.output.json_yaml import Plain
 
 
 def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:

@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 lazy from rich.cells import cell_len
 
-from backstay.cli.output import line_wrap
 from backstay.text.escapes import escaped
+lazy from backstay.cli.output import line_wrap
 
 GAP = "  "
 _WIDEST = 1024

@@ -2,9 +2,9 @@
 
 from datetime import datetime
 
-from backstay.cli.output.tables import Cell
 from backstay.runtime.clock import SystemClock
 from backstay.text.times import day_text, moment_text
+lazy from backstay.cli.output.tables import Cell
 
 ZONE_NOTE = "times are UTC"
 """For the line below a table with `time_cell`."""

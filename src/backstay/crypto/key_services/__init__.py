@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from backstay import errors
-from backstay.crypto.key_services.addresses import AWS_KMS, VAULT_TRANSIT
 from backstay.crypto.key_slots import AGE, AgeRecipient, SlotContext, SlotRecipient
 from backstay.runtime.clock import Clock, SystemClock
+lazy from backstay.crypto.key_services.addresses import AWS_KMS, VAULT_TRANSIT
 lazy from backstay.crypto.key_services.aws_kms import AwsKms
 lazy from backstay.crypto.key_services.vault import VaultTransit
 

@@ -18,10 +18,10 @@ from backstay.etcd.messages.requests import (
     put_request,
     range_request,
 )
-from backstay.etcd.messages.transactions import Compare, Operation, txn_request
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import Caller
 from backstay.text.values import Revision
+lazy from backstay.etcd.messages.transactions import Compare, Operation, txn_request
 
 
 class KV:

@@ -10,9 +10,9 @@ from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.messages import methods, results
 from backstay.etcd.messages.results import Alarm, AlarmType, HashKV, Header, MemberStatus, header_of
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.etcd.services.snapshot_stream import SnapshotStream
 from backstay.etcd.transport.calls import Caller
 from backstay.text.values import MemberId, Revision
+lazy from backstay.etcd.services.snapshot_stream import SnapshotStream
 
 _ALARMS = {AlarmType.NONE: rpc.NONE, AlarmType.NOSPACE: rpc.NOSPACE, AlarmType.CORRUPT: rpc.CORRUPT}
 

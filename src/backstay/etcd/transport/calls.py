@@ -30,10 +30,10 @@ from backstay.etcd.messages.methods import CallShape, Method
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.threads import Mutex, pause
 from backstay.etcd.transport.connection import Connection, RunningCall
-from backstay.etcd.transport.diagnosis import OtherScheme, after_answers
 from backstay.etcd.transport.dialer import dial
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.telemetry.log import log_request
+lazy from backstay.etcd.transport.diagnosis import OtherScheme, after_answers
 
 _log = logging.getLogger(__name__)
 

@@ -5,11 +5,11 @@ to find out which file is bad.
 """
 
 import os
-import ssl
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime
+lazy import ssl
 
 lazy from cryptography import x509
 lazy from cryptography.exceptions import UnsupportedAlgorithm
@@ -17,9 +17,9 @@ lazy from cryptography.hazmat.primitives import serialization
 
 from backstay import errors
 from backstay.etcd.connection_options import Credentials, Endpoint
-from backstay.etcd.credential_files import unreadable
-from backstay.https.tls import PEM_RULE, Trust, client_context, pem_text
 from backstay.runtime.clock import Clock
+lazy from backstay.etcd.credential_files import unreadable
+lazy from backstay.https.tls import PEM_RULE, Trust, client_context, pem_text
 
 SIZE_LIMIT_BYTES = 4 << 20
 

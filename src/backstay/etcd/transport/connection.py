@@ -4,10 +4,10 @@ import contextlib
 import os
 import selectors
 import socket
-import ssl
 import threading
 import time
 from collections import deque
+lazy import ssl
 
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.grpc_errors import CallFailed, StatusCode

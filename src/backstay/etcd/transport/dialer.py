@@ -4,10 +4,10 @@ from typing import NamedTuple
 
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.http2.session import Session
-from backstay.etcd.transport import client_tls, diagnosis
 from backstay.etcd.transport.handshake import NoGreeting, open_wire
 from backstay.etcd.transport.tls_socket import Wire
 from backstay.runtime.clock import Clock
+lazy from backstay.etcd.transport import client_tls, diagnosis
 
 
 class Dialed(NamedTuple):

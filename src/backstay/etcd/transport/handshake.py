@@ -12,12 +12,12 @@ import os
 import queue
 import selectors
 import socket
-import ssl
 import sys
 import threading
 import time
 from collections.abc import Sequence
 from typing import Any
+lazy import ssl
 
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.http2.frames import ProtocolError

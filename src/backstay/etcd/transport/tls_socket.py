@@ -5,8 +5,8 @@ socket does not allow that.
 """
 
 import socket
-import ssl
 import threading
+lazy import ssl
 
 _RECORD_BYTES = 16384
 

@@ -6,13 +6,13 @@ in a single pass; `append` adds to an existing file.
 """
 
 from backstay.formats.bbolt.layout import Buffer, Meta
-from backstay.formats.bbolt.pages import Elements, Leaf
-from backstay.formats.bbolt.reader import Bucket, Database, open_database
 lazy from backstay.formats.bbolt.append import Extension, extend
 lazy from backstay.formats.bbolt.appended_bucket import Grown
 lazy from backstay.formats.bbolt.builder import build
 lazy from backstay.formats.bbolt.check import StructureCheck
 lazy from backstay.formats.bbolt.page_writer import PagePlace, PageWriter, Sink
+lazy from backstay.formats.bbolt.pages import Elements, Leaf
+lazy from backstay.formats.bbolt.reader import Bucket, Database, open_database
 
 __all__ = [
     "Bucket",

@@ -10,8 +10,8 @@ from itertools import accumulate, chain, islice
 
 from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.layout import Item
-from backstay.formats.bbolt.pages import Leaf
-from backstay.formats.bbolt.reader import Bucket, Database
+lazy from backstay.formats.bbolt.pages import Leaf
+lazy from backstay.formats.bbolt.reader import Bucket, Database
 
 _PIECE_BYTES = 1 << 20
 _LEAVES_AT_ONCE = 512

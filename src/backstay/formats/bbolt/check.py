@@ -13,7 +13,10 @@ from typing import NamedTuple
 
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, FindingKind, Severity
-from backstay.findings.etcd_files import (
+from backstay.formats.bbolt import layout
+from backstay.formats.bbolt.pages import Elements, Leaf, Page, decode_branch, decode_inline_page, load_packed_leaf
+from backstay.formats.bbolt.reader import MAX_DEPTH, Database
+lazy from backstay.findings.etcd_files import (
     BUCKET_DAMAGED,
     FILE_TRUNCATED,
     FREELIST_DAMAGED,
@@ -27,10 +30,7 @@ from backstay.findings.etcd_files import (
     PAGE_UNPACKED,
     SINGLE_CHILD,
 )
-from backstay.formats.bbolt import layout
-from backstay.formats.bbolt.pages import Elements, Leaf, Page, decode_branch, decode_inline_page, load_packed_leaf
-from backstay.formats.bbolt.quick_check import keys_in_order, keys_rise, load_single
-from backstay.formats.bbolt.reader import MAX_DEPTH, Database
+lazy from backstay.formats.bbolt.quick_check import keys_in_order, keys_rise, load_single
 
 MAX_FINDINGS = 1000
 """The greatest number of findings in the list. All further findings are only counted."""

@@ -23,7 +23,14 @@ from typing import NamedTuple, NoReturn
 
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, FindingKind
-from backstay.findings.etcd_files import (
+from backstay.formats import raft
+from backstay.formats.bbolt.layout import Buffer
+from backstay.formats.crc32c import extend
+from backstay.formats.raft import EntryType, HardState, LogEntry
+from backstay.formats.wal import layout
+from backstay.formats.wal.layout import Metadata, RecordType, Segment, SegmentName, SnapshotRecord, WalRecord
+from backstay.text.values import hex_id
+lazy from backstay.findings.etcd_files import (
     LOG_DAMAGED,
     LOG_ENDS_EARLY,
     LOG_GAP,
@@ -34,13 +41,6 @@ from backstay.findings.etcd_files import (
     LOG_STATE_MISSING,
     LOG_TORN_TAIL,
 )
-from backstay.formats import raft
-from backstay.formats.bbolt.layout import Buffer
-from backstay.formats.crc32c import extend
-from backstay.formats.raft import EntryType, HardState, LogEntry
-from backstay.formats.wal import layout
-from backstay.formats.wal.layout import Metadata, RecordType, Segment, SegmentName, SnapshotRecord, WalRecord
-from backstay.text.values import hex_id
 
 _ZEROS = bytes(1 << 20)
 _EARLIER_ENTRIES = 256

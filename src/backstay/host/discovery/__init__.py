@@ -8,7 +8,6 @@ precedence). It does not load gRPC.
     discovery.chosen.endpoint, discovery.chosen.credentials, discovery.reasons
 """
 
-from backstay.host.discovery.host_files import FilesOfStoppedHost, HostFiles
 from backstay.host.discovery.installation import (
     Discovery,
     EtcdHost,
@@ -17,7 +16,8 @@ from backstay.host.discovery.installation import (
     K0sController,
     KubernetesServer,
 )
-from backstay.host.discovery.search import discover
+lazy from backstay.host.discovery.host_files import FilesOfStoppedHost, HostFiles
+lazy from backstay.host.discovery.search import discover
 
 __all__ = [
     "Discovery",

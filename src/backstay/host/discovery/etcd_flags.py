@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery.host_files import HostFiles
-from backstay.text import go_syntax
+lazy from backstay.formats.go_yaml import load_yaml
+lazy from backstay.text import go_syntax
 
 VARIABLE_PREFIX = "ETCD_"
 DEFAULT_CLIENT_URL = "http://127.0.0.1:2379"

@@ -12,7 +12,7 @@ from enum import Enum
 from pathlib import Path
 
 from backstay.runtime import file_status
-from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
+lazy from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
 SIZE_LIMIT_BYTES = 1 << 20
 """A larger file is refused: it cannot be a manifest, a unit or a settings file."""

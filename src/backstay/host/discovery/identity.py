@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from backstay.etcd.connection_options import share_an_endpoint
 from backstay.host.discovery.installation import Installation
-from backstay.host.discovery.urls import (
+lazy from backstay.host.discovery.urls import (
     ADVERTISED,
     DEFAULT_PEER_URL,
     EVERYWHERE,
@@ -15,7 +15,7 @@ from backstay.host.discovery.urls import (
     port_of,
     urls_of,
 )
-from backstay.https.loopback import is_loopback
+lazy from backstay.https.loopback import is_loopback
 
 
 def with_own_addresses(installations: Sequence[Installation]) -> list[Installation]:

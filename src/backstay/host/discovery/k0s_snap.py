@@ -14,11 +14,11 @@ from pathlib import Path
 
 lazy from cryptography import x509
 
-from backstay.formats.go_yaml import load_yaml
 from backstay.host.discovery import etcd_flags, systemd_unit
 from backstay.host.discovery.default_route import first_address, local_addresses
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind, K0sController
+lazy from backstay.formats.go_yaml import load_yaml
 
 K0S_UNIT = "k0scontroller.service"
 OPENRC_SCRIPT = "/etc/init.d/k0scontroller"

@@ -9,11 +9,11 @@ import posixpath
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from backstay.formats.go_yaml import load_yaml
-from backstay.host.discovery import credentials, etcd_flags, systemd_unit
-from backstay.host.discovery.credentials import Pair
 from backstay.host.discovery.host_files import HostFiles, Presence
 from backstay.host.discovery.installation import ETCD_DATASTORE, Installation, InstallationKind, KubernetesServer
+lazy from backstay.formats.go_yaml import load_yaml
+lazy from backstay.host.discovery import credentials, etcd_flags, systemd_unit
+lazy from backstay.host.discovery.credentials import Pair
 
 DEFAULT_ENDPOINT = "https://127.0.0.1:2379"
 

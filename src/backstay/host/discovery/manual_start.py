@@ -7,9 +7,9 @@ from typing import NamedTuple
 
 from backstay.errors.suggest import quoted
 from backstay.host.discovery import etcd_flags, systemd, systemd_unit
-from backstay.host.discovery.command_lines import serve_arguments
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import EtcdHost, Installation, InstallationKind
+lazy from backstay.host.discovery.command_lines import serve_arguments
 
 
 class ManualStart(NamedTuple):

@@ -4,11 +4,11 @@ The snap has one file of flags for each of its programs. The API server's --etcd
 kine, which imitates only a part of etcd's API and has no snapshots.
 """
 
-from backstay.host.discovery import command_lines, etcd_flags, systemd, systemd_unit
 from backstay.host.discovery.default_route import own_address
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind
-from backstay.host.discovery.static_pod import describe_api_server
+lazy from backstay.host.discovery import command_lines, etcd_flags, systemd, systemd_unit
+lazy from backstay.host.discovery.static_pod import describe_api_server
 
 DIRECTORY = "/var/snap/microk8s/current"
 API_SERVER_FLAGS = f"{DIRECTORY}/args/kube-apiserver"

@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from backstay.formats.go_yaml import load_yaml
-from backstay.host.discovery import command_lines
 from backstay.host.discovery.installation import CONTROL_PLANE
-from backstay.host.interface import is_proxy
+lazy from backstay.formats.go_yaml import load_yaml
+lazy from backstay.host.discovery import command_lines
+lazy from backstay.host.interface import is_proxy
 
 EMPTY = "the file is empty"
 _VERSION_IN_TAG = re.compile(r"v?(\d+\.\d+\.\d+)")

@@ -10,20 +10,6 @@ from functools import partial
 from pathlib import Path
 
 from backstay.errors.findings import Finding
-from backstay.findings.doctor_host import INSTALLATION_UNREADABLE
-from backstay.host.discovery import (
-    credentials,
-    docker,
-    k0s_snap,
-    k3s_rke2,
-    kubelet,
-    microk8s,
-    statefulset_pod,
-    static_pod,
-    systemd,
-    systemd_unit,
-)
-from backstay.host.discovery.client_address import with_working_address
 from backstay.host.discovery.host_files import HostFiles, Presence
 from backstay.host.discovery.identity import with_own_addresses
 from backstay.host.discovery.installation import (
@@ -35,6 +21,20 @@ from backstay.host.discovery.installation import (
     StaticPod,
 )
 from backstay.host.discovery.manual_start import FilesOfManualHost
+lazy from backstay.findings.doctor_host import INSTALLATION_UNREADABLE
+lazy from backstay.host.discovery import (
+    credentials,
+    docker,
+    k0s_snap,
+    k3s_rke2,
+    kubelet,
+    microk8s,
+    statefulset_pod,
+    static_pod,
+    systemd,
+    systemd_unit,
+)
+lazy from backstay.host.discovery.client_address import with_working_address
 
 ETCD_MANIFESTS = ("etcd.yaml", "etcd.yml", "etcd.json", "etcd.manifest", "etcd-pod.yaml")
 """Usual names of etcd's manifest, kubeadm's first, OpenShift's last. If such a file cannot be understood, that is a finding."""

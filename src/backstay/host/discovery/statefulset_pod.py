@@ -8,12 +8,12 @@ from urllib.parse import urlsplit
 from backstay.durable.state_directory import POD_SETTINGS
 from backstay.etcd.connection_options import Endpoint
 from backstay.host.discovery import etcd_flags, systemd, systemd_unit
-from backstay.host.discovery.client_address import certified_hosts, verified_as
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind
 from backstay.host.discovery.pod_manifest import version_of
-from backstay.host.discovery.urls import host_of, urls_of
-from backstay.text.typed_json import from_json
+lazy from backstay.host.discovery.client_address import certified_hosts, verified_as
+lazy from backstay.host.discovery.urls import host_of, urls_of
+lazy from backstay.text.typed_json import from_json
 
 FILE = POD_SETTINGS
 

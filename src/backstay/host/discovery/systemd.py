@@ -4,7 +4,10 @@ import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from backstay.host.discovery import (
+from backstay.host.discovery.host_files import HostFiles
+from backstay.host.discovery.installation import Installation, InstallationKind, K0sController
+from backstay.host.discovery.pod_manifest import Container, version_of
+lazy from backstay.host.discovery import (
     command_lines,
     credentials,
     etcd_flags,
@@ -13,13 +16,10 @@ from backstay.host.discovery import (
     systemd_syntax,
     systemd_unit,
 )
-from backstay.host.discovery.container_commands import container_of, environment_files, variables_of
-from backstay.host.discovery.credentials import Pair
-from backstay.host.discovery.host_files import HostFiles
-from backstay.host.discovery.installation import Installation, InstallationKind, K0sController
-from backstay.host.discovery.pod_manifest import Container, version_of
-from backstay.host.discovery.static_pod import describe_api_server
-from backstay.host.interface import is_proxy
+lazy from backstay.host.discovery.container_commands import container_of, environment_files, variables_of
+lazy from backstay.host.discovery.credentials import Pair
+lazy from backstay.host.discovery.static_pod import describe_api_server
+lazy from backstay.host.interface import is_proxy
 
 UNIT = "etcd.service"
 _STORE_UNIT = "backstay.service"

@@ -13,8 +13,8 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from backstay.host.discovery import command_lines, systemd_syntax
 from backstay.host.discovery.host_files import HostFiles, Presence
+lazy from backstay.host.discovery import command_lines, systemd_syntax
 
 DIRECTORIES = (
     "/etc/systemd/system",

@@ -26,13 +26,10 @@ from backstay.config.model import Cluster, Form
 from backstay.config.parser import load
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
-from backstay.policy.plain_retention import Retention
 from backstay.policy.retention.policy import Policy
 from backstay.repository.notes.tags import is_tag
-from backstay.repository.points.selection import choose_point
 from backstay.repository.repository import Documents, Repository
 from backstay.repository.retention.holds import Hold
-from backstay.resolve.change_lock import opened_for_change
 from backstay.resolve.default_repository import configured_repositories, repository_of
 from backstay.resolve.repositories import Access, full_location, opened_repository, state_of
 from backstay.resolve.repository_names import Named
@@ -42,6 +39,9 @@ from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter, SilentReporter
 lazy from backstay.backups.all_copies.plain_place import PlainPlace
 lazy from backstay.jobs.backup.destinations import opened_plain_destination, plain_retention, promised_to
+lazy from backstay.policy.plain_retention import Retention
+lazy from backstay.repository.points.selection import choose_point
+lazy from backstay.resolve.change_lock import opened_for_change
 
 _PATIENCE_SECONDS = 120.0
 """How long a further place may take to list its backups. A share that hangs must not hide the other places."""

@@ -14,17 +14,17 @@ from backstay.backups.deletions.look import DeletionWatch, is_remembered
 from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion, list_deletions
 from backstay.config.model import Cluster, Form
 from backstay.durable import LocalDisk
-from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.policy.retention.policy import EXTRA_KEPT
-from backstay.resolve.clusters import reach
-from backstay.resolve.connection_options import ConnectionSettings, password_required, resolve
-from backstay.resolve.login import configured_connection
 from backstay.resolve.repositories import Access
-from backstay.resolve.saved_states import still_saved
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import outcome
-from backstay.telemetry.log import describe_failure
+lazy from backstay.etcd.client import Client
+lazy from backstay.resolve.clusters import reach
+lazy from backstay.resolve.connection_options import ConnectionSettings, password_required, resolve
+lazy from backstay.resolve.login import configured_connection
+lazy from backstay.resolve.saved_states import still_saved
+lazy from backstay.telemetry.log import describe_failure
 
 _log = logging.getLogger(__name__)
 

@@ -12,14 +12,10 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.journal import RunJournal
 from backstay.backups.agent.objectives import Promised, promised
-from backstay.backups.agent.plain_destination import PlainCopy
 from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
 from backstay.backups.assessment.last_report import report_file
 from backstay.backups.create.host_state import WriterState
 from backstay.backups.create.settings import BackupSettings
-from backstay.backups.plain.compress_encrypt import Sealing
-from backstay.backups.plain.destination import Destination
-from backstay.backups.retention.last_policy import last_policy
 from backstay.backups.retention.wrong_marks import PreviousPolicy
 from backstay.blobs import parse_location
 from backstay.blobs.wrappers.retry import RetryPolicy
@@ -29,14 +25,8 @@ from backstay.crypto import read_recipients
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
-from backstay.formats.acceptance import Acceptance
-from backstay.history.acceptance import decode_acceptances, is_accepted_elsewhere
-from backstay.history.holds import LossFinding
 from backstay.history.key_loss import KeyCount
-from backstay.jobs.backup.accepted_loss import give_up, noted_on_host
-from backstay.policy.plain_retention import Retention
 from backstay.policy.three_two_one import CopyStorage
-from backstay.repository.notes.releases import read_releases
 from backstay.repository.record.entries import Promise, RepositoryRpo
 from backstay.repository.repository import Documents, Repository
 from backstay.resolve.identities import with_recipient_files
@@ -44,6 +34,16 @@ from backstay.resolve.repositories import Access, opened_destination, opened_rep
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter
+lazy from backstay.backups.agent.plain_destination import PlainCopy
+lazy from backstay.backups.plain.compress_encrypt import Sealing
+lazy from backstay.backups.plain.destination import Destination
+lazy from backstay.backups.retention.last_policy import last_policy
+lazy from backstay.formats.acceptance import Acceptance
+lazy from backstay.history.acceptance import decode_acceptances, is_accepted_elsewhere
+lazy from backstay.history.holds import LossFinding
+lazy from backstay.jobs.backup.accepted_loss import give_up, noted_on_host
+lazy from backstay.policy.plain_retention import Retention
+lazy from backstay.repository.notes.releases import read_releases
 
 type ConfiguredCopy = RepositoryCopy | PlainCopy
 

@@ -15,9 +15,9 @@ from backstay.config.model import Cluster
 from backstay.errors.timeouts import is_timeout
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
-from backstay.etcd.member_addresses import own_urls_first
 from backstay.formats.membership import Member
 from backstay.history.last_backups import all_last_backups
+lazy from backstay.etcd.member_addresses import own_urls_first
 lazy from backstay.recover.peers import accepts
 
 _log = logging.getLogger(__name__)

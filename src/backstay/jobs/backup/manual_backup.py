@@ -23,7 +23,6 @@ from backstay.repository.record.entries import Entry, Kind
 from backstay.repository.record.events import record
 from backstay.repository.repository import Repository
 from backstay.resolve.breaks import name_of
-from backstay.resolve.buckets import local_snapshot
 from backstay.resolve.clusters import reach, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.manual_etcd import configuration_in_use, remember_start
@@ -37,6 +36,7 @@ lazy from backstay.backups.companions.collect import collect
 lazy from backstay.config.parser import load
 lazy from backstay.jobs.backup.deletions import note_deletions
 lazy from backstay.jobs.backup.destinations import Wiring
+lazy from backstay.resolve.buckets import local_snapshot
 lazy from backstay.resolve.login import configured_connection
 
 _NEW_STATE = 3

@@ -43,26 +43,26 @@ from backstay.durable.state_directory import CLUSTER_JOURNALS, RECOVERY_JOURNALS
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import current_shell, typed_in, with_known_values
 from backstay.errors.suggest import in_a_row
-from backstay.findings.backup_contents import KEYS_CHANGED
 from backstay.findings.backups import RUN_KILLED, TIMER_REMOVED
 from backstay.jobs.backup.deletions import deletion_summary
 from backstay.jobs.backup.destinations import ConfiguredCopy, Wiring, promised_to
-from backstay.jobs.status.keys_on_host import keys_on_host
 from backstay.jobs.status.timer import has_timer, timer_note
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
-from backstay.resolve.saved_states import naming_last_states
 from backstay.runtime import file_status
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.snapshot.hash_history import read_differences
 from backstay.telemetry import Reporter
+lazy from backstay.findings.backup_contents import KEYS_CHANGED
 lazy from backstay.findings.doctor_host import PKI_NOT_RESTORED
 lazy from backstay.host import LocalHost
 lazy from backstay.jobs.recovery.backup_setup import has_all_keys, lacks_all_keys, mount_first, setup_commands
+lazy from backstay.jobs.status.keys_on_host import keys_on_host
 lazy from backstay.recover import journal_lines
 lazy from backstay.recover.host.saved_pki import awaited_pki
 lazy from backstay.recover.states import NEW_HOST_STEP, State, state_of
+lazy from backstay.resolve.saved_states import naming_last_states
 
 ASKING_SECONDS = 60.0
 _JOURNALS = "var/lib/backstay/recover"

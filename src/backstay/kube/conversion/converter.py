@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 
-from backstay.kube.conversion.custom_resources import CustomType
 from backstay.kube.conversion.defaults import Defaults
 from backstay.kube.conversion.versions import in_served_version
 from backstay.kube.release import Release
@@ -10,6 +9,7 @@ from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.safe_access import text
 from backstay.kube.schema.versions import is_served
 from backstay.kube.values import Identity, JsonObject
+lazy from backstay.kube.conversion.custom_resources import CustomType
 
 
 class Converter:

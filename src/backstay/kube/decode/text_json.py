@@ -8,7 +8,7 @@ import re
 from typing import Any, NoReturn
 
 from backstay.errors import FormatError
-from backstay.formats.size_limits import MAX_DEPTH, MOST_VALUES, has_too_many_values
+lazy from backstay.formats.size_limits import MAX_DEPTH, MOST_VALUES, has_too_many_values
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
 

@@ -14,11 +14,11 @@ from backstay.kube.decode import text_json, text_yaml
 from backstay.kube.decode.message import MessageReader
 from backstay.kube.decode.native_message import NativeReader
 from backstay.kube.decode.plan import MessagePlan, Plans
-from backstay.kube.decode.schemaless import fields_by_number
 from backstay.kube.envelope import Envelope, encoding_of, open_envelope
 from backstay.kube.schema import message_name
 from backstay.kube.values import UNDECODED, Encoding, JsonObject, Problem
 from backstay.runtime import native
+lazy from backstay.kube.decode.schemaless import fields_by_number
 
 _make = tuple.__new__
 _METADATA = "meta.v1.ObjectMeta"

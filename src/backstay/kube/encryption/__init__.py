@@ -10,9 +10,9 @@
 `write_keys` makes several API servers read each other. Both edit a `key_list`.
 """
 
-from backstay.kube.encryption.configuration import read_configuration
 from backstay.kube.encryption.decryption import Decryption, label_of
-from backstay.kube.encryption.kms import read_local_keys
-from backstay.kube.encryption.kms_plugin import plugin_at
+lazy from backstay.kube.encryption.configuration import read_configuration
+lazy from backstay.kube.encryption.kms import read_local_keys
+lazy from backstay.kube.encryption.kms_plugin import plugin_at
 
 __all__ = ["Decryption", "label_of", "plugin_at", "read_configuration", "read_local_keys"]

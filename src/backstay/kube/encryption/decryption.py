@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
-from backstay.kube.values import Problem
+lazy from backstay.kube.values import Problem
 
 _LABEL = re.compile(rb"k8s:enc:[^:]{1,64}:[^:]{1,16}:[^:]{0,1024}")
 IDENTITY = "identity"

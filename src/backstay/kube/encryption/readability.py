@@ -13,17 +13,17 @@ from backstay.formats import schema
 from backstay.formats.encryption_metadata import KEY_PREFIX, decode_sealing_note, name_of
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.encryption.decryption import IDENTITY, Decryption, IdentityProvider, Provider, label_of
-from backstay.kube.encryption.providers import KeyProvider, is_garbage
-from backstay.kube.envelope import ENCRYPTED_MAGIC
 from backstay.kube.keys import PREFIXES, Layout
 from backstay.kube.resources import SPECIAL
-from backstay.kube.values import Problem
 from backstay.snapshot.opened import OpenedStore
 from backstay.sources.prefilter import Sieve
 from backstay.sources.selection import Selection
 from backstay.sources.source import NEWEST, Entry, Source
 from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision
+lazy from backstay.kube.encryption.providers import KeyProvider, is_garbage
+lazy from backstay.kube.envelope import ENCRYPTED_MAGIC
+lazy from backstay.kube.values import Problem
 
 _OF_AESCBC = b"k8s:enc:aescbc:v1:"
 _OF_OPENSHIFT = b"/openshift.io/"

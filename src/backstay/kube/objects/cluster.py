@@ -15,23 +15,23 @@ from backstay.formats.mvcc import KeyValue, Record
 from backstay.kube.conversion import Converter
 from backstay.kube.crds import resources_of
 from backstay.kube.decode import ObjectDecoder
-from backstay.kube.key_counts import directories
 from backstay.kube.keys import PREFIXES, Layout
 from backstay.kube.objects import release_detection
-from backstay.kube.objects.inventory import inventory
-from backstay.kube.objects.key_ranges import KeyRanges
 from backstay.kube.release import OLDEST, Release
 from backstay.kube.resources import Resource, Resources
 from backstay.kube.values import Head, Identity, JsonObject, KubernetesObject, Problem
 from backstay.runtime.closeable import Closing
-from backstay.sources.key_text import key_bytes, key_text
-from backstay.sources.prefilter import Sieve
 from backstay.sources.selection import Selection, seek_among
 from backstay.sources.source import NEWEST, Source
 from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision
 lazy from backstay.kube.encryption import Decryption
+lazy from backstay.kube.key_counts import directories
+lazy from backstay.kube.objects.inventory import inventory
+lazy from backstay.kube.objects.key_ranges import KeyRanges
 lazy from backstay.repository.records import Seek
+lazy from backstay.sources.key_text import key_bytes, key_text
+lazy from backstay.sources.prefilter import Sieve
 
 _DEFINITIONS = "customresourcedefinitions"
 _NO_NAME = Identity("", "", "", "", "", "")

@@ -4,12 +4,12 @@ import itertools
 from collections.abc import Iterable
 
 from backstay.kube.printers.columns import part
-from backstay.kube.printers.kinds.custom import custom_columns
 from backstay.kube.printers.kinds.table import WITHOUT_TABLE, columns_of, in_order
 from backstay.kube.printers.tables import UNREADABLE, Section
 from backstay.kube.resources import Resource
 from backstay.kube.values import JsonObject, KubernetesObject
 lazy from backstay.kube.objects import Objects
+lazy from backstay.kube.printers.kinds.custom import custom_columns
 
 _FIRST = 1000
 """How many objects are read before the columns are chosen."""

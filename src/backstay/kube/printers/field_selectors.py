@@ -8,8 +8,8 @@ import re
 from typing import NamedTuple
 
 from backstay.errors import FormatError
-from backstay.kube.printers.columns import part
 from backstay.kube.values import JsonObject
+lazy from backstay.kube.printers.columns import part
 
 _ABSENT = {"spec.unschedulable": "false", "spec.hostNetwork": "false", "status.successful": "0"}
 _PLACES = {

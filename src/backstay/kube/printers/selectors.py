@@ -2,10 +2,10 @@
 
 from typing import NamedTuple
 
-from backstay.kube.printers.columns import part
 from backstay.kube.printers.field_selectors import FieldSelector
 from backstay.kube.printers.label_selectors import LabelSelector
 from backstay.kube.values import KubernetesObject
+lazy from backstay.kube.printers.columns import part
 
 
 class Selectors(NamedTuple):

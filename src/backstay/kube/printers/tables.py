@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from backstay.kube.printers.columns import Cell, Column, Context, labels_text, part, text
-from backstay.kube.printers.json_text import shortest_text
 from backstay.kube.printers.tabwriter import aligned, one_line
 from backstay.kube.values import JsonObject
+lazy from backstay.kube.printers.json_text import shortest_text
 
 UNREADABLE = "$unreadable"
 """The field with a one-word reason why an object could not be decoded. The object's row shows only its name and this reason."""

@@ -8,9 +8,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from backstay.policy.retention.last_readable import last_readable
 from backstay.policy.retention.points import Point, corrected_times, families, grouped
 from backstay.policy.retention.policy import EXTRA_KEPT, Count, Policy
+lazy from backstay.policy.retention.last_readable import last_readable
 
 HELD = "held"
 PINNED = "in use by a restore"

@@ -6,11 +6,11 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from backstay.formats.assessment import NOT_ASSESSED
-from backstay.policy import plain_retention
-from backstay.policy.plain_retention import BackupFile, Retention
-from backstay.policy.retention.decide import Kept, decide
-from backstay.policy.retention.points import Point
 from backstay.policy.retention.policy import Policy
+lazy from backstay.policy import plain_retention
+lazy from backstay.policy.plain_retention import BackupFile, Retention
+lazy from backstay.policy.retention.decide import Kept, decide
+lazy from backstay.policy.retention.points import Point
 
 NextBackup = Callable[[datetime], datetime]
 """Returns the time of the first scheduled backup after a time."""

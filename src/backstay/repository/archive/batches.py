@@ -13,7 +13,6 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.blobs.interface import BlobStore
-from backstay.blobs.wrappers.prefetch import ahead
 from backstay.crypto.object_encryption import EpochKey, ObjectClass, damaged
 from backstay.crypto.signatures import SigningKey
 from backstay.repository import object_names
@@ -21,7 +20,8 @@ from backstay.repository.archive.notes import Notes, decode_notes, encode_notes
 from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Repository
 from backstay.repository.run.reader import Keys, RunReader
-from backstay.repository.run.writer import RunFacts, WrittenRun, write_log
+lazy from backstay.blobs.wrappers.prefetch import ahead
+lazy from backstay.repository.run.writer import RunFacts, WrittenRun, write_log
 
 _WINDOW_BYTES = 256 << 10
 """A restore reads all batches of a day side by side."""

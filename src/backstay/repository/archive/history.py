@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from backstay.repository.archive.batches import Batch
 from backstay.repository.archive.notes import Notes
-from backstay.repository.points.merge import CompactionRule, everything
 from backstay.repository.records import StoredRecord, digest_of
+lazy from backstay.repository.points.merge import CompactionRule, everything
 
 
 class Archived(NamedTuple):

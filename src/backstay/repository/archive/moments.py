@@ -19,16 +19,16 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.errors.suggest import advice
 from backstay.repository.archive.batches import require_chain_content
-from backstay.repository.archive.last_changes import LastChanges, are_few, known_changes, last_changes
 from backstay.repository.archive.timeline import State
 from backstay.repository.archive.windows import Window, new_runs
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import RunReference
-from backstay.repository.points import merge
 from backstay.repository.points.reader import PointReader, vanished_records
 from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.repository import Repository
 from backstay.repository.run.reader import RunReader
+lazy from backstay.repository.archive.last_changes import LastChanges, are_few, known_changes, last_changes
+lazy from backstay.repository.points import merge
 
 
 def open_chosen(repository: Repository, chosen: State) -> PointReader:

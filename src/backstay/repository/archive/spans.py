@@ -5,8 +5,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import groupby, zip_longest
 
-from backstay.repository.archive.timeline import State, Timeline, time_of
-from backstay.repository.archive.windows import Window
+lazy from backstay.repository.archive.timeline import State, Timeline, time_of
+lazy from backstay.repository.archive.windows import Window
 
 
 @dataclass(frozen=True, slots=True)

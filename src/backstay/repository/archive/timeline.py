@@ -24,11 +24,11 @@ from backstay.formats.comparison import Outcome
 from backstay.repository.archive.reader import ArchiveReader
 from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.manifest import Manifest, PointFacts
-from backstay.repository.lineage.stale_backups import without_outdated
-from backstay.repository.notes.write_offs import written_off
-from backstay.repository.points.reader import PointReader
 from backstay.repository.points.store_keys import has_store_keys
 from backstay.repository.repository import Repository
+lazy from backstay.repository.lineage.stale_backups import without_outdated
+lazy from backstay.repository.notes.write_offs import written_off
+lazy from backstay.repository.points.reader import PointReader
 
 _CLOCK_TOLERANCE = timedelta(seconds=2)
 History = tuple[str, int]

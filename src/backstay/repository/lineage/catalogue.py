@@ -23,12 +23,12 @@ from backstay.blobs.interface import list_after
 from backstay.repository import object_names
 from backstay.repository.lineage.maintenance_changes import Floor, Sweep
 from backstay.repository.lineage.manifest import BACKUP, Manifest, Parent, PointFacts, decode_manifest, open_facts
-from backstay.repository.lineage.point_states import PointStates, as_stored, point_states_of, without_history
-from backstay.repository.losses import NO_LOSSES, Losses
-from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
 from backstay.runtime.clock import SystemClock
 from backstay.text.times import moment_text
+lazy from backstay.repository.lineage.point_states import PointStates, as_stored, point_states_of, without_history
+lazy from backstay.repository.losses import NO_LOSSES, Losses
+lazy from backstay.repository.notes.write_offs import written_off
 
 _MOST_NAMED = 10
 _NEVER = datetime.min.replace(tzinfo=UTC)

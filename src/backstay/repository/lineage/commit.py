@@ -24,8 +24,8 @@ from backstay.repository.lineage.catalogue import (
     read_manifest,
 )
 from backstay.repository.lineage.manifest import Manifest, RunReference, SlotReference, encode_manifest
-from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
+lazy from backstay.repository.notes.write_offs import written_off
 
 ATTEMPTS = 20
 

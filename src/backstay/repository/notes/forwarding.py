@@ -14,8 +14,8 @@ from backstay.blobs.interface import read_all
 from backstay.crypto.signatures import LARGEST_DOCUMENT, SigningKey, read_document, sign_document
 from backstay.repository import object_names
 from backstay.repository.document_fields import open_document, time_text
-from backstay.repository.notes.note import INVALID, writer
 from backstay.repository.repository import Repository
+lazy from backstay.repository.notes.note import INVALID, writer
 
 _KIND = "forwarding"
 

@@ -25,7 +25,7 @@ from backstay.repository.notes.note import read_notes, writer
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.run.reader import Keys
 from backstay.repository.trust.documents import TrustedRecipient
-from backstay.repository.trust.rewrap import epochs
+lazy from backstay.repository.trust.rewrap import epochs
 
 PREFIX = "proofs/"
 _NAME = re.compile(r"proofs/[0-9]{8}/[0-9a-f]{16}")

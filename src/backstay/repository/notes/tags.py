@@ -18,8 +18,8 @@ from backstay.repository import object_names
 from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest, PointFacts
-from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
+lazy from backstay.repository.notes.note import read_notes
 
 PREFIX = "tags/"
 EXTRA_TAG = "extra-backup"

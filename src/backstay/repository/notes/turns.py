@@ -19,8 +19,8 @@ from datetime import UTC, datetime, timedelta
 from backstay import errors
 from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository.document_fields import Fields, time_text
-from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Repository
+lazy from backstay.repository.notes.note import read_notes
 
 PREFIX = "turns/"
 _KEPT_CLAIMS = 8

@@ -15,8 +15,8 @@ from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository import object_names
 from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.commit import put_once
-from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
+lazy from backstay.repository.notes.note import read_notes
 
 LEVELS = ("listed", "intact", "authentic", "coherent", "rebuilt", "drilled")
 """The levels of verification, from lowest to highest. Each level includes all lower levels."""

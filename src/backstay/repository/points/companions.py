@@ -18,13 +18,13 @@ from dataclasses import dataclass, field
 from backstay import errors
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.crypto.object_encryption import ObjectClass, damaged
-from backstay.crypto.recipients import AgeRecipients, read_recipients
 from backstay.crypto.signatures import parse_object
 from backstay.errors.suggest import advice
 from backstay.repository.document_fields import Fields
 from backstay.repository.lineage.manifest import RunReference
-from backstay.repository.points.reader import PointReader
 from backstay.repository.records import BucketElement
+lazy from backstay.crypto.recipients import AgeRecipients, read_recipients
+lazy from backstay.repository.points.reader import PointReader
 
 LARGEST_FILE = 16 << 20
 """The most bytes of one companion. Certificates, manifests and tokens are never larger."""

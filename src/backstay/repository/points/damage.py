@@ -7,10 +7,10 @@ from backstay import errors
 from backstay.crypto.object_encryption import HEADER_SIZE, EpochId, ObjectClass, decode_header
 from backstay.repository import object_names
 from backstay.repository.lineage.manifest import Manifest, RunReference, SlotReference
-from backstay.repository.lineage.point_states import as_stored
 from backstay.repository.lineage.references import Reference
-from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository
+lazy from backstay.repository.lineage.point_states import as_stored
+lazy from backstay.repository.notes.write_offs import written_off
 
 ESSENTIAL = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED, ObjectClass.ENTRIES)
 """Without one of these runs, nothing of a backup can be restored."""

@@ -9,8 +9,8 @@ from backstay.errors.suggest import fragment
 from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.tags import EXTRA_TAG, read_tags
 from backstay.repository.repository import Repository
+lazy from backstay.repository.notes.tags import EXTRA_TAG, read_tags
 
 
 def extra_backups(repository: Repository, points: Sequence[Manifest]) -> frozenset[str]:

@@ -13,13 +13,13 @@ from backstay.crypto.object_encryption import EpochId, EpochKey
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
 from backstay.repository.lineage.commit import OvertakenError, read_following, require_seen
-from backstay.repository.lineage.lineage_ids import is_of_other_cluster
 from backstay.repository.lineage.maintenance_changes import Sweep, is_by_hand
 from backstay.repository.lineage.manifest import RunReference
-from backstay.repository.notes.write_offs import written_off
 from backstay.repository.points.damage import epoch_of_run
 from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Repository
+lazy from backstay.repository.lineage.lineage_ids import is_of_other_cluster
+lazy from backstay.repository.notes.write_offs import written_off
 
 
 @dataclass(frozen=True, slots=True)

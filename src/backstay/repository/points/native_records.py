@@ -19,7 +19,6 @@ from backstay.durable.nameless_file import NamelessFile
 from backstay.durable.room import grant_room, spare_memory
 from backstay.errors.known_values import with_known_values
 from backstay.formats.bbolt import Buffer, Grown
-from backstay.repository.points.reader import PointReader, VerifyingReader, vanished_records
 from backstay.repository.points.source import (
     DOOMED,
     NEWEST,
@@ -36,6 +35,7 @@ from backstay.repository.run.reader import RunReader
 from backstay.repository.run.writer import FRAME_BYTES
 from backstay.runtime import native
 from backstay.telemetry import Progress
+lazy from backstay.repository.points.reader import PointReader, VerifyingReader, vanished_records
 
 _EVERYTHING = (1 << 64) - 1
 _KEY_SIZE = 32

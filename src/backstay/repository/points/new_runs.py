@@ -22,7 +22,6 @@ from backstay.repository.lineage.commit import put_run, put_slots
 from backstay.repository.lineage.manifest import RunReference, SlotReference
 from backstay.repository.points.companions import CompanionsDraft
 from backstay.repository.points.draft import Writer
-from backstay.repository.points.merge import CompactionRule
 from backstay.repository.points.native_records import BaseRows, base_rows
 from backstay.repository.points.source import NEWEST, PUT, Classification, RecordSource
 from backstay.repository.points.writer_state import RangedRun, WriterMemory
@@ -30,6 +29,7 @@ from backstay.repository.records import BucketElement, StoredRecord, digest_of, 
 from backstay.repository.repository import Repository
 from backstay.repository.run.writer import RunFacts, WrittenRun, write_entries, write_records, write_rows
 from backstay.runtime import native
+lazy from backstay.repository.points.merge import CompactionRule
 
 _ADVANCE_BYTES = 1 << 20
 

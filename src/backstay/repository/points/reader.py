@@ -17,10 +17,10 @@ from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.lineage.point_states import as_stored
-from backstay.repository.points import merge
 from backstay.repository.records import BucketElement, DigestSum, StoredRecord, record_digest
 from backstay.repository.repository import Repository
 from backstay.repository.run.reader import WINDOW_BYTES, RunReader
+lazy from backstay.repository.points import merge
 
 _ALL_WINDOWS = 48 << 20
 _SMALLEST_WINDOW = 256 << 10

@@ -22,26 +22,26 @@ the nearest states. If the points belong to several clusters, only an id is acce
 Otherwise a user might restore another cluster because its backup happened to be newer.
 """
 
-import difflib
 import re
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from math import ceil
+lazy import difflib
 
 from backstay import errors
 from backstay.errors.suggest import advice, fragment
 from backstay.repository.archive.timeline import Newest, State, Timeline, time_of
 from backstay.repository.lineage.catalogue import readable_facts
-from backstay.repository.lineage.locked_backups import key_needed, of_other_history
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.stale_backups import without_outdated
 from backstay.repository.notes.tags import is_tag, read_tags
-from backstay.repository.points.before_delete import before_delete
 from backstay.repository.points.extra_backups import regular_backups
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
 from backstay.text.time_syntax import Span, read_relative, read_time
 from backstay.text.times import moment_text
+lazy from backstay.repository.lineage.locked_backups import key_needed, of_other_history
+lazy from backstay.repository.points.before_delete import before_delete
 
 LATEST = "latest"
 _WORDS = (LATEST, "yesterday", "today")

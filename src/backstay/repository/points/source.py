@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from backstay.formats import hashkv, mvcc
-from backstay.repository.records import DigestSum, Element
+lazy from backstay.formats import hashkv, mvcc
+lazy from backstay.repository.records import DigestSum, Element
 
 NEWEST, PUT, DOOMED = 1, 2, 4
 _NOT_NEWEST = ~NEWEST & 0xFF

@@ -21,10 +21,10 @@ from backstay import errors
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import parse_object
 from backstay.repository import object_names
-from backstay.repository.compression import PackedError, open_packed, pack_pieces
 from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.manifest import RunReference
 from backstay.repository.points.source import RecordIndex
+lazy from backstay.repository.compression import PackedError, open_packed, pack_pieces
 
 _LABELS = {kind.label: kind for kind in ObjectClass}
 _MOST_RECORDS = (8 << 30) // 32

@@ -13,11 +13,11 @@ from backstay.crypto.signatures import SigningKey
 from backstay.formats.break_kind import BreakKind, encode_hold_reason
 from backstay.repository.lineage.catalogue import DAMAGE, read_manifest
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.releases import read_releases
-from backstay.repository.points.extra_backups import extra_backups
-from backstay.repository.record.events import record_break
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.holds import Hold, put_hold, read_holds
+lazy from backstay.repository.notes.releases import read_releases
+lazy from backstay.repository.points.extra_backups import extra_backups
+lazy from backstay.repository.record.events import record_break
 
 
 def recovery_that_released(hold: Hold) -> str:

@@ -22,8 +22,8 @@ from backstay.repository import format_1, object_names
 from backstay.repository.document_fields import FORMAT_1, Fields, open_document, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Entropy, Repository
+lazy from backstay.repository.notes.write_offs import written_off
 
 PREFIX = "holds/"
 LONGEST_REASON = 500

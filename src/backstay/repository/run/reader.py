@@ -28,11 +28,11 @@ from backstay.crypto.object_encryption import (
     decode_trailer,
 )
 from backstay.repository import object_names
-from backstay.repository.compression import unpack
 from backstay.repository.records import BucketElement, Seek, StoredRecord
-from backstay.repository.run.footer import Footer, FrameIndex, decode_footer
-from backstay.repository.run.frame_cache import FrameCache
-from backstay.repository.run.rows import decode_entries, decode_rows
+lazy from backstay.repository.compression import unpack
+lazy from backstay.repository.run.footer import Footer, FrameIndex, decode_footer
+lazy from backstay.repository.run.frame_cache import FrameCache
+lazy from backstay.repository.run.rows import decode_entries, decode_rows
 
 WINDOW_BYTES = 4 << 20
 _TAIL_BYTES = 64 << 10

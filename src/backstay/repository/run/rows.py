@@ -18,8 +18,8 @@ import re
 from collections.abc import Iterable, Iterator
 
 from backstay.crypto.object_encryption import damaged
-from backstay.formats import mvcc
 from backstay.repository.records import BucketElement, StoredRecord
+lazy from backstay.formats import mvcc
 
 _TOMBSTONE, _SUB, _MAIN, _SAME_KEY, _KEY_ALONE, _WHOLE = 1, 2, 4, 8, 16, 32
 _KNOWN = 63

@@ -19,9 +19,9 @@ from backstay.crypto.signatures import SigningKey, sign_document
 from backstay.repository import object_names
 from backstay.repository.document_fields import Fields, time_text
 from backstay.repository.lineage.commit import put_once
-from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.trust.documents import TrustedWriter
+lazy from backstay.repository.notes.note import read_notes
 
 _KIND = "confirmation"
 _NAME = re.compile(rf"{object_names.CONFIRMATIONS}[0-9a-f]{{16}}")

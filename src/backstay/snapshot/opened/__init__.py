@@ -6,11 +6,11 @@ detects changes while they are read. `store` has the class `OpenedStore`, and `d
 `downloads` names files that came from a bucket.
 """
 
-from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, refuse_living, source_error
-from backstay.snapshot.opened.open import lacks_its_log, open_file, open_store
-from backstay.snapshot.opened.store import OpenedStore
-from backstay.snapshot.opened.unpack import Unpacking
 lazy from backstay.snapshot.opened.data_directory import open_directory
+lazy from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, refuse_living, source_error
+lazy from backstay.snapshot.opened.open import lacks_its_log, open_file, open_store
+lazy from backstay.snapshot.opened.store import OpenedStore
+lazy from backstay.snapshot.opened.unpack import Unpacking
 
 __all__ = [
     "TRAILER_SIZE",

@@ -11,16 +11,16 @@ from pathlib import Path
 
 from backstay.errors import OtherDatabase
 from backstay.errors.findings import Finding
-from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Bucket, Database
-from backstay.formats.hashkv import RecordPage, Span
-from backstay.formats.mvcc import Record
 from backstay.runtime import file_status
 from backstay.runtime.closeable import Closing
-from backstay.snapshot.opened.downloads import shown
-from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, trailer_of
 from backstay.text.values import NO_COMPACTION, Revision, size_text
+lazy from backstay.formats import mvcc, schema
 lazy from backstay.formats.bbolt import Grown
+lazy from backstay.formats.hashkv import RecordPage, Span
+lazy from backstay.formats.mvcc import Record
+lazy from backstay.snapshot.opened.downloads import shown
+lazy from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, trailer_of
 lazy from backstay.store.state import StoreState
 
 _FROM_THE_START = Revision(0)

@@ -14,13 +14,13 @@ from typing import IO, Any, BinaryIO, cast
 
 from backstay import errors
 from backstay.durable import scratch_place, translated
-from backstay.snapshot.opened.downloads import shown
-from backstay.snapshot.opened.file_type import AGE, ARCHIVES, GPG, HEAD_BYTES, packing
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import size_text
 lazy from backstay.crypto.age_gpg_decryption import open_age, open_gpg
 lazy from backstay.durable.nameless_file import NamelessFile
 lazy from backstay.snapshot.opened import compression, zip_tar
+lazy from backstay.snapshot.opened.downloads import shown
+lazy from backstay.snapshot.opened.file_type import AGE, ARCHIVES, GPG, HEAD_BYTES, packing
 
 LARGEST_BYTES = 16 << 30
 """The largest unpacked size of one file, all layers together."""

@@ -11,19 +11,19 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import Disk, DurableFile, durable_file, translated
-from backstay.durable.writeback import Flushing
 from backstay.errors import FormatError
 from backstay.errors.findings import Severity
 from backstay.formats import schema
 from backstay.formats.bbolt import build, extend, layout, open_database
-from backstay.formats.hashkv import CURRENT_RULE
-from backstay.snapshot.inspect import inspect_database
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.plan import RestorePlan
-from backstay.snapshot.restore.records import bump_record, restored_buckets
-from backstay.snapshot.restore.source_check import PendingDigest
 from backstay.telemetry import Progress
+lazy from backstay.durable.writeback import Flushing
+lazy from backstay.formats.hashkv import CURRENT_RULE
+lazy from backstay.snapshot.inspect import inspect_database
+lazy from backstay.snapshot.restore.records import bump_record, restored_buckets
+lazy from backstay.snapshot.restore.source_check import PendingDigest
 
 FILE_MODE = 0o600
 _COPY_BYTES = 4 << 20

@@ -12,15 +12,15 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors.suggest import fragment
 from backstay.findings.snapshots import LOG_BEYOND_COMMIT, SALVAGED
-from backstay.formats import mvcc
-from backstay.snapshot.inspect import Trailer
-from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS, describe_dropped, describe_leases
 from backstay.snapshot.restore.members import NewCluster
-from backstay.snapshot.restore.source_check import SourceFacts
-from backstay.snapshot.version_gaps import compact_revision_without_gaps, describe_closed_gaps
-from backstay.text.notices import Routine
 from backstay.text.plural import counted
 from backstay.text.values import Revision, hex_id, size_text
+lazy from backstay.formats import mvcc
+lazy from backstay.snapshot.inspect import Trailer
+lazy from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS, describe_dropped, describe_leases
+lazy from backstay.snapshot.restore.source_check import SourceFacts
+lazy from backstay.snapshot.version_gaps import compact_revision_without_gaps, describe_closed_gaps
+lazy from backstay.text.notices import Routine
 
 DEFAULT_BUMP = 1_000_000_000
 """More revisions than a busy cluster writes in a week (1,500 a second), as etcd's guide recommends."""

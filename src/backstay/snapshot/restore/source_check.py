@@ -20,15 +20,15 @@ from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, OBJECT_PREF
 from backstay.formats.membership import Member
 from backstay.runtime import file_status
 from backstay.snapshot.contents import Contents
-from backstay.snapshot.hash import BackgroundDigest
 from backstay.snapshot.inspect import Trailer, inspect
 from backstay.snapshot.opened import OpenedStore, Unpacking, open_store
-from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import is_unfinished, last_resort, other_copy
 from backstay.snapshot.restore.leases import LeaseGroup, group_leases
 from backstay.snapshot.verify import Level, judge
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
+lazy from backstay.snapshot.hash import BackgroundDigest
+lazy from backstay.snapshot.opened.downloads import shown
 
 _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
 """Errors in the list of free pages. They do not matter, because a restore never reads that list."""

@@ -15,7 +15,7 @@ A file gets its final name only after it has been verified.
 
 from backstay.snapshot.save.hash_check import Comparison, Verdict
 from backstay.snapshot.save.save import SaveReport, SnapshotSource, save, saved_without_name
-from backstay.snapshot.save.target import Target, check_target, resolve_target
+lazy from backstay.snapshot.save.target import Target, check_target, resolve_target
 
 __all__ = [
     "Comparison",

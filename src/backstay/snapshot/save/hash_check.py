@@ -20,10 +20,10 @@ from backstay.errors import BackstayError
 from backstay.formats import hashkv
 from backstay.formats.hashkv import HashRule
 from backstay.runtime.clock import Clock
-from backstay.runtime.wait import poll
 from backstay.text.values import MemberId, Revision, hex_id
 lazy from backstay.etcd.client import Client
 lazy from backstay.etcd.messages.results import HashKV
+lazy from backstay.runtime.wait import poll
 
 WAIT_SECONDS = 3.0
 """How long to wait for a member that lags behind."""

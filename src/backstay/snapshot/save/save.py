@@ -13,32 +13,32 @@ from backstay import errors
 from backstay.durable import Disk, DurableFile, Held, LocalDisk, durable_file, target_error, translated
 from backstay.durable import free_bytes as free_bytes_of
 from backstay.durable.free_space import FreeBytes
-from backstay.durable.nameless_file import NamelessFile
-from backstay.durable.writeback import Flushing
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
-from backstay.findings.backup_contents import SNAPSHOT_STALE
 from backstay.formats.hashkv import HashKV
 from backstay.runtime.clock import Clock, SystemClock
-from backstay.snapshot.hash_history import HashHistoryFile
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.save.hash_check import Comparison, HashSource, refusal_of
-from backstay.snapshot.save.majority import (
+from backstay.snapshot.status import Status, status_of
+from backstay.snapshot.verify import Check, Level
+from backstay.telemetry import Progress, SilentProgress
+from backstay.text.values import NO_COMPACTION, ClusterId, MemberId, Revision
+lazy from backstay.durable.nameless_file import NamelessFile
+lazy from backstay.durable.writeback import Flushing
+lazy from backstay.etcd.services.snapshot_stream import SnapshotChunk
+lazy from backstay.findings.backup_contents import SNAPSHOT_STALE
+lazy from backstay.repository.points.source import Classification
+lazy from backstay.snapshot.hash_history import HashHistoryFile
+lazy from backstay.snapshot.save.majority import (
     SenderOutvoted,
     agreeing_with_snapshot,
     difference_findings,
     largest_other_group,
 )
-from backstay.snapshot.save.stored_hash_check import StoredCheck, check_stored_hashes, note_fresh_hashes
-from backstay.snapshot.save.stream import Received, receive
-from backstay.snapshot.save.target import check_target, refuse_newer
-from backstay.snapshot.save.verify import SaveProof, prove
-from backstay.snapshot.status import Status, status_of
-from backstay.snapshot.verify import Check, Level
-from backstay.telemetry import Progress, SilentProgress
-from backstay.text.values import NO_COMPACTION, ClusterId, MemberId, Revision
-lazy from backstay.etcd.services.snapshot_stream import SnapshotChunk
-lazy from backstay.repository.points.source import Classification
+lazy from backstay.snapshot.save.stored_hash_check import StoredCheck, check_stored_hashes, note_fresh_hashes
+lazy from backstay.snapshot.save.stream import Received, receive
+lazy from backstay.snapshot.save.target import check_target, refuse_newer
+lazy from backstay.snapshot.save.verify import SaveProof, prove
 
 MODE = 0o600
 """Only the owner may read a snapshot, because it contains every Secret of the cluster."""

@@ -9,18 +9,18 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 lazy from collections.abc import Mapping
 
-from backstay.etcd.stored_hashes import (
-    Agreement,
-    compare_hashes,
-    hashes_of_earlier_compaction,
-    hashes_of_last_compaction,
-)
 from backstay.snapshot.hash_history import HashHistory, HashHistoryFile
 from backstay.snapshot.save.hash_check import Comparison, HashSource, Verdict
 from backstay.snapshot.save.majority import agreeing_with_snapshot, largest_other_group
 from backstay.text.values import MemberId
 lazy from backstay.etcd.client import Client
 lazy from backstay.etcd.messages.results import HashKV
+lazy from backstay.etcd.stored_hashes import (
+    Agreement,
+    compare_hashes,
+    hashes_of_earlier_compaction,
+    hashes_of_last_compaction,
+)
 
 _log = logging.getLogger(__name__)
 

@@ -16,8 +16,8 @@ from backstay.errors import BackstayError
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import lacks_its_log, open_file
-from backstay.snapshot.opened.file_type import HEAD_BYTES, is_database
 from backstay.text.values import Revision
+lazy from backstay.snapshot.opened.file_type import HEAD_BYTES, is_database
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,6 @@ from backstay.findings.snapshots import HASH_NOT_COMPARED, MEMBER_NOT_COMPARED, 
 from backstay.formats.hashkv import CURRENT_RULE, HashRule
 from backstay.runtime.clock import Clock
 from backstay.snapshot import consistency
-from backstay.snapshot.hash import hash_kv_at
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.snapshot.save import hash_check
@@ -25,6 +24,7 @@ from backstay.snapshot.save.hash_check import Comparison, HashSource, Verdict
 from backstay.snapshot.verify import Check, Level, judge, reached
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
+lazy from backstay.snapshot.hash import hash_kv_at
 
 _SHOWN = 10
 

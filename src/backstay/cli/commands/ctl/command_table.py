@@ -10,10 +10,10 @@ import click
 
 from backstay.cli.command_groups import LazyGroup
 from backstay.cli.command_table import CommandRow, Section
-from backstay.cli.error_handler import EtcdctlFailure
 from backstay.cli.grammar import SwitchOption
 from backstay.cli.options.shared import OUTPUT, collecting, shared_parameters
 from backstay.cli.output.etcdctl import golang
+lazy from backstay.cli.error_handler import EtcdctlFailure
 
 FORMATS = "simple|json|table|fields|protobuf|yaml"
 

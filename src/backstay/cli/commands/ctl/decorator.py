@@ -22,7 +22,6 @@ from backstay import errors
 from backstay.cli import invocation
 from backstay.cli.command_groups import EtcdCommand, etcd_command_of
 from backstay.cli.commands.ctl.command_table import Integer, ctl_parameters
-from backstay.cli.error_handler import EtcdctlFailure
 from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import (
@@ -37,17 +36,18 @@ from backstay.cli.options.shared import (
 from backstay.cli.output.etcdctl import golang
 from backstay.cli.output.etcdctl.response import Printable
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.terminal import escape
 from backstay.errors import ExitStatus
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.messages.methods import DEFRAGMENT, MEMBER_LIST, Method
-from backstay.etcd.messages.watch import WatchCompacted
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.text.go_syntax import TRUE_WORDS
+lazy from backstay.cli.error_handler import EtcdctlFailure
+lazy from backstay.cli.output.terminal import escape
 lazy from backstay.defragment.room import require_room_for_copy
+lazy from backstay.etcd.messages.watch import WatchCompacted
 lazy from backstay.jobs.backup.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
 
 BAD_CONNECTION, INVALID_INPUT, BAD_FEATURE, INTERRUPTED, BAD_ARGUMENTS = 2, 3, 4, 5, 128

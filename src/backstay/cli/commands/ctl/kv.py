@@ -22,7 +22,6 @@ from backstay.cli.commands.ctl.decorator import (
     say,
     text,
 )
-from backstay.cli.error_handler import EtcdctlFailure
 from backstay.cli.etcdctl_lines import hint_for_missing_key
 from backstay.cli.options.shared import EtcdFormat
 from backstay.cli.output.etcdctl import golang
@@ -31,8 +30,9 @@ from backstay.etcd.messages import methods
 from backstay.etcd.messages.requests import delete_request, put_request, range_request
 from backstay.etcd.messages.transactions import FROM_KEY, SortOrder, SortTarget, prefix_end
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.sources import key_text
 from backstay.text.plural import counted
+lazy from backstay.cli.error_handler import EtcdctlFailure
+lazy from backstay.sources import key_text
 
 NO_SECOND_ARGUMENT = "too many arguments, only accept one argument when `--prefix` or `--from-key` is set"
 ONE_OF_BOTH = "`--prefix` and `--from-key` cannot be set at the same time, choose one"

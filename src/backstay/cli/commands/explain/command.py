@@ -1,16 +1,16 @@
 """`backstay explain`: explain the code of an error or a finding, or a message of etcd."""
 
-import difflib
 from dataclasses import dataclass
+lazy import difflib
 
 import click
 
 from backstay import errors
-from backstay.cli.commands.explain.etcd_messages import Message, find_message
 from backstay.cli.context import Call, own_command
 from backstay.cli.output.line_wrap import paragraph
-from backstay.cli.output.tables import columns
 from backstay.findings.catalogue import catalogue
+lazy from backstay.cli.commands.explain.etcd_messages import Message, find_message
+lazy from backstay.cli.output.tables import columns
 
 _TERMS = {
     "raft": "Raft is the algorithm by which the members of etcd agree. They elect a leader, which writes each change into its log "

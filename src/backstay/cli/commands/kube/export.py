@@ -8,8 +8,8 @@ import functools
 import os
 from collections import deque
 from collections.abc import Iterator, Sequence
+from hashlib import sha256
 from pathlib import Path
-lazy from hashlib import sha256
 lazy from urllib.parse import quote
 
 import click

@@ -13,10 +13,10 @@ from backstay import errors
 from backstay.cli import invocation
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import OUTPUT, collecting, given_flags
-from backstay.cli.output.tables import printable
 from backstay.errors import FormatError
 from backstay.errors.suggest import advice
 lazy from backstay.cli.commands.kube.external_sort import Listing
+lazy from backstay.cli.output.tables import printable
 lazy from backstay.kube.history.managed_fields import line_writers
 lazy from backstay.kube.printers.custom_columns import draw_custom_columns, read_custom_columns
 lazy from backstay.kube.printers.json_text import json_of

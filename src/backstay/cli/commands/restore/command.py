@@ -16,7 +16,6 @@ from backstay.backups.restore.restore import (
     plan_restore,
     refuse_existing_file,
 )
-from backstay.cli.commands.restore.companions import CompanionsRestore
 from backstay.cli.commands.restore.data_dir import DirectoryOptions, directory_options
 from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
@@ -26,7 +25,6 @@ from backstay.cli.output.backups import (
     state_rows,
     state_summary,
 )
-from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.restore import next_steps, report_text, restored_text
 from backstay.cli.output.tables import pairs
@@ -44,7 +42,6 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.points.store_keys import store_keys
 from backstay.repository.repository import Repository
 from backstay.resolve.chosen_state import report_unread
-from backstay.resolve.decryption_keys import decryption_of
 from backstay.resolve.folders import chosen_snapshot, is_folder
 from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
@@ -52,8 +49,11 @@ from backstay.snapshot.restore.plan import encryption_notice
 from backstay.telemetry import Progress
 from backstay.telemetry.details import tell_detail
 from backstay.text.values import size_text
+lazy from backstay.cli.commands.restore.companions import CompanionsRestore
 lazy from backstay.cli.commands.restore.plan import RestorePreview
+lazy from backstay.cli.output.json_yaml import Plain
 lazy from backstay.jobs.restore.snapshot import restore_directories
+lazy from backstay.resolve.decryption_keys import decryption_of
 
 
 @repository_command(

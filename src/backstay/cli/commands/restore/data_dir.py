@@ -16,7 +16,7 @@ from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.errors.suggest import fragment
 from backstay.snapshot.restore import Changes, LeaseTreatment, members
-from backstay.snapshot.restore.targets import all_targets, own_target
+lazy from backstay.snapshot.restore.targets import all_targets, own_target
 
 SECTION = "Data directory"
 _MOST = (1 << 63) - 1

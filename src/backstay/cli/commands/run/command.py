@@ -13,12 +13,12 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import ask_password, connection_options
 from backstay.daemon.options import RunOptions
-from backstay.daemon.service import serve
 from backstay.daemon.single_run import load_run, run_once
 from backstay.errors import ExitStatus
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.repositories import Access
 from backstay.runtime.malloc import keep_small_blocks
+lazy from backstay.daemon.service import serve
 
 
 @own_command(

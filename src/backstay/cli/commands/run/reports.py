@@ -10,23 +10,23 @@ from backstay.backups.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
 from backstay.cli import invocation
 from backstay.cli.context import Call
 from backstay.cli.options.shared import Format
-from backstay.cli.output.events import event_text
-from backstay.cli.output.findings import findings_plain
-from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
-from backstay.cli.output.tables import Cell, columns
 from backstay.cli.output.times import moment, time_cell, time_plain
 from backstay.daemon.options import RunResult
 from backstay.durable.os_errors import RoomRefusedError
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
-from backstay.history.events import find_events, one_per_event
 from backstay.repository.notes.verification_results import DRILLED, SAME_FILE
 from backstay.text.plural import counted
 from backstay.text.values import size_text
 lazy from backstay.backups.restore.restore import RestoredPoint
+lazy from backstay.cli.output.events import event_text
+lazy from backstay.cli.output.findings import findings_plain
+lazy from backstay.cli.output.json_yaml import Plain
+lazy from backstay.cli.output.tables import Cell, columns
 lazy from backstay.findings.backup_contents import COMPANION_NOT_MOUNTED
+lazy from backstay.history.events import find_events, one_per_event
 
 
 def show_plan(call: Call, plan: AgentPlan | Mapping[str, bool]) -> None:

@@ -23,12 +23,7 @@ from backstay.cli.options.shared import (
     reporting_options,
     switch_option,
 )
-from backstay.cli.output.findings import findings_plain, findings_table
-from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.result import show, show_text
-from backstay.cli.output.tables import pairs
 from backstay.durable import LocalDisk
 from backstay.durable.mounts import require_mounted
 from backstay.errors import ExitStatus
@@ -38,12 +33,17 @@ from backstay.resolve.connection_options import ConnectionSettings, duration_sec
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.snapshot.opened import Unpacking
-from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.save import Comparison, SaveReport, Target, Verdict, check_target, resolve_target, save
 from backstay.snapshot.save.member_choice import ChosenMember, running_source
 from backstay.telemetry.details import tell_detail
 from backstay.text.plural import counted
 from backstay.text.values import compaction_text, hex_id, size_text
+lazy from backstay.cli.output.findings import findings_plain, findings_table
+lazy from backstay.cli.output.json_yaml import Plain
+lazy from backstay.cli.output.line_wrap import paragraph
+lazy from backstay.cli.output.result import show, show_text
+lazy from backstay.cli.output.tables import pairs
+lazy from backstay.snapshot.opened.downloads import shown
 lazy from backstay.snapshot.save.offline import save_stored
 
 _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}

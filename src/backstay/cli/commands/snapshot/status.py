@@ -13,12 +13,12 @@ from backstay.cli.output.reporter import Reporting
 from backstay.errors.suggest import OWN, suggest
 from backstay.snapshot.inspect import inspect
 from backstay.snapshot.opened import Unpacking, open_store, refuse_living
-from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import last_resort, other_copy
 from backstay.snapshot.status import DIALECTS, NEWEST, Dialect, Status, damage_of, doubts_about, status_of
 lazy from backstay.cli.output import etcd_tables
 lazy from backstay.cli.output.json_yaml import etcd_json, yaml_text
 lazy from backstay.cli.output.terminal import terminal_text
+lazy from backstay.snapshot.opened.downloads import shown
 
 _SHOWN = 10
 HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION")

@@ -9,13 +9,11 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import Format
 from backstay.cli.output.findings import exit_status, findings_plain, findings_table
-from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import columns, pairs, printable
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.errors.suggest import OWN, suggest
-from backstay.findings.etcd_files import FILE_TRUNCATED
 from backstay.resolve.folders import needs_choice
 from backstay.snapshot.opened import Unpacking, open_store, refuse_living
 from backstay.snapshot.opened.downloads import shown, typed
@@ -24,6 +22,8 @@ from backstay.snapshot.verify import Check, Level, Verification, verify
 from backstay.text.plural import counted
 from backstay.text.values import compaction_text, size_text
 lazy from backstay.cli.output.folder import show_verified
+lazy from backstay.cli.output.json_yaml import Plain
+lazy from backstay.findings.etcd_files import FILE_TRUNCATED
 
 LEVELS = {str(level): level for level in Level if level is not Level.NONE}
 

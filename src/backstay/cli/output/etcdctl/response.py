@@ -12,11 +12,10 @@ from backstay.cli.options.shared import EtcdFormat
 from backstay.cli.output import etcd_tables
 from backstay.cli.output.etcdctl import golang
 from backstay.cli.output.etcdctl.golang import quoted, text_of
-from backstay.cli.output.json_yaml import etcd_json
 from backstay.etcd.pb import kv_pb2 as kv
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.text.values import hex_id
-lazy from backstay.cli.output.json_yaml import yaml_text
+lazy from backstay.cli.output.json_yaml import etcd_json, yaml_text
 
 Draw = Callable[[], str]
 NEWEST_STYLE = etcd_tables.TableStyle.BOX
