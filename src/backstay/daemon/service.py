@@ -16,6 +16,7 @@ from backstay.durable import LocalDisk
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime.clock import Clock
+from backstay.runtime.eager_imports import resolve_lazy_imports
 from backstay.runtime.signals import Terminated
 from backstay.runtime.workers import unexpected
 from backstay.telemetry import Reporter
@@ -26,7 +27,7 @@ _LONGEST_PAUSE_SECONDS = LONGEST_SERVICE_PAUSE.total_seconds()
 
 def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Reporter, clock: Clock) -> None:
     """Make a run every minute. Shows the first, and those with work. Raises `RunAtWork`, and the errors of the first run."""
-
+    resolve_lazy_imports()
     options = replace(options, is_service=True)
     pause = _LOOK_SECONDS
 

@@ -4,6 +4,7 @@ child_processes  starts other programs, and backstay's own modules
 child_cleanup    cleans up after a parent that was killed
 clock            the time, as a parameter
 closeable        base classes for `with` and `async with`
+eager_imports    resolves lazy imports before a service or a recovery starts
 kubelet_settings reads the flags and the configuration of a host's kubelet
 malloc           returns freed memory to the system
 native           loads the Rust extension

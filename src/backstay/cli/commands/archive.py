@@ -29,6 +29,7 @@ from backstay.resolve.clusters import reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.login import configured_connection
 from backstay.resolve.repository_names import named_cluster
+from backstay.runtime.eager_imports import resolve_lazy_imports
 from backstay.telemetry import SilentProgress
 from backstay.text.values import size_text
 lazy from backstay.daemon.alerts import archive_alarm
@@ -111,6 +112,7 @@ def command(
         intervals,
         call.access.state_directory,
     )
+    resolve_lazy_imports()
     keep_archive(
         job, stopped.is_set, clock=call.clock, entropy=os.urandom, report=reports.status, backed_up=reports.backup,
         began=reports.first_backup,

@@ -15,6 +15,7 @@ from backstay.recover.host.client_access import NOT_CHECKED, ClientAccess
 from backstay.recover.host.plan import PkiAction
 from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Entry, Kind
 from backstay.runtime.clock import Clock
+from backstay.runtime.eager_imports import resolve_lazy_imports
 from backstay.verdict.description import describe
 from backstay.verdict.verdicts import Healthy
 
@@ -41,6 +42,7 @@ class Ending(Protocol):
 
 def carry_out[Report](work: Callable[[], Report], ending: Ending, clock: Clock) -> Report:
     """Do the confirmed `work`, and return its report. A failure is recorded too, unless the work was refused."""
+    resolve_lazy_imports()
     began = clock.now()
     try:
         report = work()

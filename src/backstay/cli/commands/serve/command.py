@@ -28,6 +28,7 @@ from backstay.durable.shared_memory import private_directory
 from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest
 from backstay.resolve.repositories import Access
 from backstay.runtime import machine, native
+from backstay.runtime.eager_imports import resolve_lazy_imports
 from backstay.server.settings import Notice, Resolved, ServerSettings, gather, resolve
 from backstay.server.settings.flag_types import Given
 from backstay.telemetry.log import FIELDS, fields
@@ -210,6 +211,7 @@ def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEnc
     gc.disable()  # imported modules and loaded data stay for ever, so garbage collection of them would waste time
     try:
         prepare_process()
+        resolve_lazy_imports("backstay.formats")
         settings = resolved.settings
         environment = invocation.current().environment
         with logging_to(settings.log), http2_debugging(environment):
