@@ -1,16 +1,16 @@
 """Run one program and measure it: wall-clock time and the peak of its memory, private and file-mapped apart.
 
 Linux only: memory is sampled from /proc/PID/status (RssAnon is private, RssFile is mapped from files; clean file pages
-cost nothing when memory is short), of the program and of the processes that it started, added up at each moment. The
-exit is seen at once through a pidfd; sampling every few milliseconds can miss a short spike.
+cost nothing when memory is short), of the program and of the processes that it started, added up at each moment. A
+separate thread records the exact time of the exit; sampling every few milliseconds can miss a short spike.
 """
 
 import contextlib
 import os
-import select
 import subprocess
 import time
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
@@ -50,23 +50,26 @@ def run(
         os.set_blocking(process.stdout.fileno(), False)
         output = b""
         private = mapped = 0
-        descriptor = os.pidfd_open(process.pid)
-        try:
-            ended = select.poll()
-            ended.register(descriptor, select.POLLIN)
-            while not ended.poll(SAMPLE_MILLISECONDS):
+        with ThreadPoolExecutor(1) as pool:
+            exited = pool.submit(_time_of_exit, process.pid)
+            while not wait([exited], SAMPLE_MILLISECONDS / 1000).done:
                 now_private, now_mapped = memory(process.pid)
-                private, mapped = max(private, now_private), max(mapped, now_mapped)
+                private = max(private, now_private)
+                mapped = max(mapped, now_mapped)
                 output += process.stdout.read() or b""
-            seconds = time.perf_counter() - begun
-        finally:
-            os.close(descriptor)
+        seconds = exited.result() - begun
         output += process.stdout.read() or b""
         _, wait_status, usage = os.wait4(process.pid, 0)
         status = process.returncode = os.waitstatus_to_exitcode(wait_status)
     if status not in allowed:
         raise BenchFailed(f"{' '.join(map(str, command))}: status {status}\n{output.decode(errors='replace')[-2000:]}")
     return Measurement(seconds, usage.ru_utime + usage.ru_stime, private, mapped)
+
+
+def _time_of_exit(process_id: int) -> float:
+    """Wait until a child process exits, and return the time. The caller still has to reap the process."""
+    os.waitid(os.P_PID, process_id, os.WEXITED | os.WNOWAIT)
+    return time.perf_counter()
 
 
 def of_several(measurements: Sequence[Measurement]) -> Measurement:
