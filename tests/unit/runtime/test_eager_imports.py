@@ -10,7 +10,7 @@ import sys
 import backstay.daemon.service
 from backstay.runtime.eager_imports import resolve_lazy_imports
 
-assert "backstay.doctor.checks" not in sys.modules
+assert "backstay.doctor.vitals.symptoms" not in sys.modules
 resolve_lazy_imports()
 print(*sys.modules)
 """
@@ -19,5 +19,5 @@ print(*sys.modules)
 @pytest.mark.slow
 def test_a_service_loads_its_jobs_in_advance_but_no_unused_storage_driver() -> None:
     loaded = set(subprocess.check_output([sys.executable, "-c", _PROGRAM], text=True).split())
-    assert {"backstay.backups.create.create", "backstay.backups.retention.sweep", "backstay.doctor.checks"} <= loaded
+    assert {"backstay.backups.create.create", "backstay.backups.retention.sweep", "backstay.doctor.vitals.symptoms"} <= loaded
     assert not loaded & {"asyncssh", "botocore", "grpc", "obstore"}
