@@ -31,8 +31,12 @@ _TIME = re.compile(
     r"(?:(?:([Tt])|( ))(\d{1,2}):(\d{1,2}):(\d{1,2})(?:[.,]\d+)?(Z|[-+](\d\d):(\d\d))?)?"
 )
 _NEXT_LINE, _MERGE = "\x85", "<<"
-_BREAKS = frozenset("\r\n\x85\u2028\u2029")
-_STARTS = frozenset("#,[]{}&*!|>'\"%@`")
+_BREAKS = "\r\n\x85\u2028\u2029"
+_PRINTABLE = "\n\x20-\x7e\xa0-\ud7ff\ue000-\ufefe\uff00-\ufffd"
+_UNPRINTABLE = re.compile(f"[^{_PRINTABLE}]")
+_PRINTABLE_ASCII = bytes(code for code in range(128) if not _UNPRINTABLE.match(chr(code)))
+_NEEDS_ESCAPE = re.compile(f'[^{_PRINTABLE}]|[{_BREAKS}"\\\\]')
+_STARTS = frozenset(" #,[]{}&*!|>'\"%@`")
 _BYTE_ORDER_MARK = "\ufeff"
 _ESCAPES = {
     "\0": "0", "\a": "a", "\b": "b", "\t": "t", "\n": "n", "\v": "v", "\f": "f", "\r": "r", "\x1b": "e",
@@ -92,15 +96,12 @@ def preferred(text: str) -> Style:
     return Style.DOUBLE if _has_other_meaning(text) else Style.PLAIN
 
 
-def escaped(text: str) -> list[str]:
-    """The characters of `text`, escaped where a string in double quotes requires it."""
+def escaped(text: str) -> str:
+    """Return `text` with the escapes that a string in double quotes requires."""
     # The library looks for a byte order mark only at the start, and if there is one, escapes every character.
-    every = text.startswith(_BYTE_ORDER_MARK)
-    return [_escape(char) if every or _needs_escape(char) else char for char in text]
-
-
-def _needs_escape(character: str) -> bool:
-    return not _is_printable(character) or character in _BREAKS or character in '"\\'
+    if text.startswith(_BYTE_ORDER_MARK):
+        return "".join(map(_escape, text))
+    return _NEEDS_ESCAPE.sub(lambda found: _escape(found[0]), text)
 
 
 def _escape(character: str) -> str:
@@ -150,40 +151,34 @@ def _possible(text: str) -> Possible:
     """The styles that libyaml allows for the characters of `text`, in a block context."""
     if not text:
         return Possible(plain=True, single=True, block=False, multiline=False)
-    last = len(text) - 1
-    plain = not text.startswith(("---", "..."))
-    single = block = True
-    multiline = False
-    before, after_blank = "", True
-    for index, character in enumerate(text):
-        blank_next = index == last or text[index + 1] in " \t\0" or text[index + 1] in _BREAKS
-        if (index == 0 and (character in _STARTS or (character in "?:-" and blank_next))) or (
-            index and ((character == ":" and blank_next) or (character == "#" and after_blank))
-        ):
-            plain = False
-        if not _is_printable(character):
-            plain = single = block = False
-        if character == " ":
-            if index in (0, last):
-                plain = False
-            if index == last:
-                block = False
-            if before == "break":
-                plain = single = False
-            before = "space"
-        elif character in _BREAKS:
-            multiline, plain = True, False
-            if before == "space":
-                single = block = False
-            before = "break"
-        else:
-            before = ""
-        after_blank = character in " \t\0" or character in _BREAKS
-    return Possible(plain=plain, single=single, block=block, multiline=multiline)
+    breaks = [character for character in _BREAKS if character in text]
+    if not _is_printable(text):
+        return Possible(plain=False, single=False, block=False, multiline=bool(breaks))
+    if not breaks:
+        return Possible(plain=not _has_indicator(text), single=True, block=text[-1] != " ", multiline=False)
+    space_before_break = any(f" {character}" in text for character in breaks)
+    space_after_break = any(f"{character} " in text for character in breaks)
+    return Possible(
+        plain=False,
+        single=not space_before_break and not space_after_break,
+        block=not space_before_break and text[-1] != " ",
+        multiline=True,
+    )
 
 
-def _is_printable(character: str) -> bool:
-    code = ord(character)
-    if code < 0x7F:
-        return code >= 0x20 or code == 0x0A
-    return 0xA0 <= code <= 0xFFFD and not 0xD800 <= code <= 0xDFFF and code != 0xFEFF
+def _is_printable(text: str) -> bool:
+    if text.isascii():  # ten times faster than the regular expression
+        return not text.encode().translate(None, _PRINTABLE_ASCII)
+    return _UNPRINTABLE.search(text) is None
+
+
+def _has_indicator(line: str) -> bool:
+    """Check whether YAML would read a part of `line` as syntax, or strip spaces from it, if it were written without quotes."""
+    return (
+        line[0] in _STARTS
+        or line[-1] in " :"
+        or line in ("?", "-")
+        or line.startswith(("---", "...", "? ", "- "))
+        or ": " in line
+        or " #" in line
+    )

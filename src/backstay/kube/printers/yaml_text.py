@@ -11,6 +11,9 @@ which occurs in text converted from other encodings, into a space; this module k
 """
 
 import functools
+import re
+from collections.abc import Iterable, Sequence
+from itertools import batched, repeat
 from typing import Any
 
 from backstay.kube.printers.json_text import number_text, shortest_text
@@ -18,192 +21,117 @@ from backstay.kube.printers.yaml_scalars import Style, choose, escaped, is_break
 
 _WIDTH = 80
 _INDENT = 2
+_STEP = " " * _INDENT
+_AFTER_LONG_KEY = ": "
+"""The text before a value whose key is written on a separate line, after `?`."""
+_CACHED_KEYS = 64
+"""The order and the text of the keys are cached for mappings of up to this size, because objects of one kind share them."""
+_SINGLE_SPACE = re.compile("(?<=[^ ]) (?=[^ ])")
+_FIRST_SPACE = re.compile("(?<=[^ ]) (?=.)")
+_UNICODE_BREAKS = re.compile("([\u2028\u2029]+)")
 
 
 def yaml_of(value: Any) -> str:
     """`value`, which is plain JSON, as YAML with a final line break."""
-    writer = _Writer()
-    writer.document(value)
-    return writer.text()
+    if not isinstance(value, dict | list) or not value:
+        return _leaf(value, 0, "")
+    parts: list[str] = []
+    _write_collection(value, "", "", parts)
+    return "".join(parts)
 
 
-class _Writer:
-    """The text written so far, the current column, and whether the current line contains only its indentation."""
+def _write_collection(value: dict[str, Any] | list[Any], start: str, indent: str, parts: list[str]) -> None:
+    """Append the lines of a non-empty mapping or list to `parts`. The first line starts with `start` instead of `indent`.
 
-    def __init__(self) -> None:
-        self._parts: list[str] = []
-        self._column = 0
-        self._after_blank = True
-        self._only_indent = True
-
-    def text(self) -> str:
-        return "".join(self._parts)
-
-    def document(self, value: Any) -> None:
-        if _is_collection(value):
-            self._collection(value, -_INDENT, in_mapping=False)
+    The recursion takes one call per level, so every value that Python's JSON reader accepts can be written.
+    """
+    entries: Iterable[tuple[Any, str]]
+    if isinstance(value, list):
+        entries = zip(range(len(value)), repeat("- "))
+    else:
+        entries = _cached_labels(tuple(value)) if len(value) <= _CACHED_KEYS else _labels(tuple(value))
+    for key, label in entries:
+        element = value[key]
+        if label == _AFTER_LONG_KEY:
+            parts += (start, "? ", _string(key, len(indent) + _INDENT, indent))
+            start = indent
+        if not isinstance(element, (dict, list)) or not element:
+            parts += (start, label, _leaf(element, len(indent) + len(label), indent))
+        elif len(label) == _INDENT:  # after `- ` or `: `, a collection starts on the same line
+            _write_collection(element, start + label, indent + _STEP, parts)
         else:
-            self._leaf(value, 0)
-        if self._column:
-            self._break()
-
-    def _collection(self, value: dict[str, Any] | list[Any], indent: int, *, in_mapping: bool) -> None:
-        """Write a non-empty map or list; `indent` is that of the surrounding collection.
-
-        The recursion takes one call per level, so every value that Python's JSON reader accepts can be written.
-        """
-        is_mapping = isinstance(value, dict)
-        # A list below a key is not indented further than the key.
-        if is_mapping or not in_mapping or self._only_indent:
-            indent += _INDENT
-        for key in sorted(value, key=_natural) if is_mapping else range(len(value)):
-            self._start_line(indent)
-            if isinstance(key, str):
-                self._key(key, indent)
-            else:
-                self._indicator("-", keeps_indent=True)
-            element = value[key]  # type: ignore[index] # `key` is an index if `value` is a list
-            if _is_collection(element):
-                self._collection(element, indent, in_mapping=is_mapping)
-            else:
-                self._leaf(element, indent)
-
-    def _key(self, key: str, indent: int) -> None:
-        if is_short_key(key):
-            self._scalar(key, indent + _INDENT, is_key=True)
-            self._put(":")
-            self._after_blank = False
-            return
-        self._indicator("?", keeps_indent=True)
-        self._scalar(key, indent + _INDENT)
-        self._start_line(indent)
-        self._indicator(":", keeps_indent=True)
-
-    def _leaf(self, value: Any, indent: int) -> None:
-        if isinstance(value, str):
-            self._scalar(value, max(indent, 0) + _INDENT)
-        elif isinstance(value, dict | list):
-            self._indicator("{}" if isinstance(value, dict) else "[]")
-        else:
-            self._indicator(_literal(value))
-
-    def _scalar(self, text: str, indent: int, *, is_key: bool = False) -> None:
-        style = choose(text, is_key=is_key)
-        if style is Style.LITERAL:
-            self._literal(text, indent)
-        elif style is Style.DOUBLE:
-            self._double(text, indent, folds=not is_key)
-        elif style is Style.SINGLE:
-            self._single(text, indent, folds=not is_key)
-        else:
-            self._plain(text, indent, folds=not is_key)
-
-    def _plain(self, text: str, indent: int, *, folds: bool) -> None:
-        if not self._after_blank:
-            self._put(" ")
-        after_space = False
-        for index, character in enumerate(text):
-            is_space = character == " "
-            if is_space and folds and not after_space and self._column > _WIDTH and text[index + 1 : index + 2] != " ":
-                self._start_line(indent)
-            else:
-                self._put(character)
-            after_space = is_space
-        self._after_blank = self._only_indent = False
-
-    def _single(self, text: str, indent: int, *, folds: bool) -> None:
-        self._indicator("'")
-        after_space = after_break = False
-        last = len(text) - 1
-        for index, character in enumerate(text):
-            if character == " ":
-                is_inside = 0 < index < last and text[index + 1] != " "
-                if folds and not after_space and self._column > _WIDTH and is_inside:
-                    self._start_line(indent)
-                else:
-                    self._put(" ")
-                after_space = True
-            elif is_break(character):
-                if not after_break and character == "\n":
-                    self._break()
-                self._line_break(character)
-                after_break = True
-            else:
-                if after_break:
-                    self._start_line(indent)
-                self._put("''" if character == "'" else character)
-                self._only_indent = after_space = after_break = False
-        self._put("'")
-        self._after_blank = self._only_indent = False
-
-    def _double(self, text: str, indent: int, *, folds: bool) -> None:
-        self._indicator('"')
-        after_space = False
-        last = len(text) - 1
-        for index, written in enumerate(escaped(text)):
-            if written != " ":
-                self._put(written)
-                after_space = False
-                continue
-            if folds and not after_space and self._column > _WIDTH and 0 < index < last:
-                self._start_line(indent)
-                if text[index + 1] == " ":
-                    self._put("\\")
-            else:
-                self._put(" ")
-            after_space = True
-        self._put('"')
-        self._after_blank = self._only_indent = False
-
-    def _literal(self, text: str, indent: int) -> None:
-        self._indicator("|" + _hints(text))
-        self._break()
-        after_break = True
-        for character in text:
-            if is_break(character):
-                self._line_break(character)
-                after_break = True
-                continue
-            if after_break:
-                self._start_line(indent)
-            self._put(character)
-            self._only_indent = after_break = False
-
-    def _indicator(self, text: str, *, keeps_indent: bool = False) -> None:
-        """Write a token, separated from the text before it. After `-` and `?`, a collection may begin on the same line."""
-        if not self._after_blank:
-            self._put(" ")
-        self._put(text)
-        self._after_blank = False
-        self._only_indent = self._only_indent and keeps_indent
-
-    def _start_line(self, indent: int) -> None:
-        """Go to column `indent` of a new line, or of the current one if it contains only spaces and dashes so far."""
-        if not self._only_indent or self._column > indent or (self._column == indent and not self._after_blank):
-            self._break()
-        self._put(" " * (indent - self._column))
-        self._after_blank = self._only_indent = True
-
-    def _line_break(self, character: str) -> None:
-        if character == "\n":
-            self._break()
-            return
-        self._parts.append(character)
-        self._column = 0
-        self._only_indent = True
-
-    def _break(self) -> None:
-        self._parts.append("\n")
-        self._column = 0
-        self._after_blank = self._only_indent = True
-
-    def _put(self, text: str) -> None:
-        self._parts.append(text)
-        self._column += len(text)
+            inner = indent if isinstance(element, list) else indent + _STEP
+            _write_collection(element, f"{start}{label[:-1]}\n{inner}", inner, parts)
+        start = indent
 
 
-def _is_collection(value: Any) -> bool:
-    return isinstance(value, dict | list) and bool(value)
+def _labels(keys: Sequence[str]) -> list[tuple[str, str]]:
+    """Return the sorted keys, each with the text before its value."""
+    return [(key, _label(key)) for key in sorted(keys, key=_natural)]
+
+
+_cached_labels = functools.lru_cache(maxsize=2048)(_labels)
+
+
+@functools.lru_cache(maxsize=4096)
+def _label(key: str) -> str:
+    return f"{_on_one_line(key, choose(key, is_key=True))}: " if is_short_key(key) else _AFTER_LONG_KEY
+
+
+def _leaf(value: Any, column: int, indent: str) -> str:
+    """Return a scalar or an empty collection that starts at `column`, including the end of its last line."""
+    if not isinstance(value, str):
+        return f"{_literal(value)}\n"
+    if len(value) <= _WIDTH and " " not in value and value.isprintable():
+        return _word(value)
+    return _string(value, column, indent)
+
+
+@functools.lru_cache(maxsize=4096)
+def _word(text: str) -> str:
+    """Return the line for a string that cannot be folded, and is therefore written the same way at every position."""
+    return _string(text, 0, "")
+
+
+def _string(text: str, column: int, indent: str) -> str:
+    """Return a string that starts at `column` in a collection at `indent`, including the end of its last line."""
+    style = choose(text, is_key=False)
+    indent += _STEP
+    if style is Style.LITERAL:
+        lines = [
+            indent + line if len(line) > 1 or not is_break(line) else line for line in text.splitlines(keepends=True)
+        ]
+        return f"|{_hints(text)}\n{''.join(lines)}{'' if is_break(text[-1]) else '\n'}"
+    if style is Style.DOUBLE:
+        return f'"{_folded(escaped(text), column + 1, indent, _FIRST_SPACE)}"\n'
+    if style is Style.PLAIN:
+        return f"{_folded(text, column, indent, _SINGLE_SPACE)}\n"
+    first, *rest = _UNICODE_BREAKS.split(text.replace("'", "''"))
+    parts = [_folded(first, column + 1, indent, _SINGLE_SPACE)]
+    for breaks, line in batched(rest, 2, strict=True):
+        parts += (breaks, indent if line else "", _folded(line, len(indent), indent, _SINGLE_SPACE))
+    return f"'{''.join(parts)}'\n"
+
+
+def _on_one_line(text: str, style: Style) -> str:
+    if style is Style.DOUBLE:
+        return f'"{escaped(text)}"'
+    return text if style is Style.PLAIN else "'" + text.replace("'", "''") + "'"
+
+
+def _folded(text: str, column: int, indent: str, foldable: re.Pattern[str]) -> str:
+    """Replace the first `foldable` space beyond the width of each line with a line break. `text` starts at `column`."""
+    parts: list[str] = []
+    start = 0
+    while True:
+        space = foldable.search(text, start + max(0, _WIDTH + 1 - column))
+        if space is None:
+            return "".join(parts) + text[start:]
+        # A backslash protects a space at the start of a line.
+        margin = indent + "\\" if text[space.end()] == " " else indent
+        parts += (text[start : space.start()], "\n", margin)
+        start = space.end()
+        column = len(margin)
 
 
 def _hints(text: str) -> str:
@@ -215,6 +143,8 @@ def _hints(text: str) -> str:
 
 
 def _literal(value: Any) -> str:
+    if isinstance(value, (dict, list)):
+        return "{}" if isinstance(value, dict) else "[]"
     if value is None:
         return "null"
     if isinstance(value, bool):
