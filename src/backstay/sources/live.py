@@ -29,9 +29,6 @@ _ANY_KEY = b"\x00"
 _EVERYTHING = (KeyRange(_ANY_KEY, None),)
 _QUOTA = "etcd_server_quota_backend_bytes"
 _RELEASES_WITH_LEASES = ("3.3.", "3.4.", "3.5.", "3.6.")
-_PAGE_KEYS = 1000
-_VALUE_PAGE_KEYS = 50
-"""Values may be megabytes long, and a page must fit into one message."""
 
 
 class LiveSource(Closing):
@@ -90,7 +87,7 @@ class LiveSource(Closing):
 
     def keys(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Iterator[Entry]:
         matches = selection.matches
-        for page in self._pages(selection, revision, _VALUE_PAGE_KEYS if sizes else _PAGE_KEYS, keys_only=not sizes):
+        for page in self._pages(selection, revision, keys_only=not sizes):
             revision = revision or page.header.revision
             items = page.items if sizes else self._with_leases(page.items, revision)
             for item in items:
@@ -117,7 +114,7 @@ class LiveSource(Closing):
 
     def items(self, selection: Selection, revision: Revision = NEWEST) -> Iterator[KeyValue]:
         matches = selection.matches
-        for page in self._pages(selection, revision, _VALUE_PAGE_KEYS):
+        for page in self._pages(selection, revision):
             for item in page.items:
                 if matches(item.key):
                     yield live_history.as_stored(item)
@@ -190,14 +187,10 @@ class LiveSource(Closing):
         common = (live_access.common_part(key_range(*whole), permitted) for permitted in self._permitted())
         return [(permitted.start, live_access.request_end(permitted)) for permitted in common if not permitted.is_empty]
 
-    def _pages(
-        self, selection: Selection, revision: Revision, page_keys: int, *, keys_only: bool = False
-    ) -> Iterator[RangeResult]:
+    def _pages(self, selection: Selection, revision: Revision, *, keys_only: bool = False) -> Iterator[RangeResult]:
         """The keys of `selection` in pages, all at the same revision."""
         for key, range_end in self._ranges(selection):
-            for page in self._client.kv.range_pages(
-                key, range_end=range_end, revision=revision, page_keys=page_keys, keys_only=keys_only
-            ):
+            for page in self._client.kv.range_pages(key, range_end=range_end, revision=revision, keys_only=keys_only):
                 revision = revision or page.header.revision
                 yield page
 

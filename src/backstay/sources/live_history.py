@@ -31,7 +31,8 @@ _ASK_SECONDS = 0.15
 _SILENT_ASKS = 20
 _MOST_SILENCES = 10
 _ANSWERS = 2
-_PAGE_KEYS = 50
+_FEW_KEYS = 50
+"""Up to this many values at the compact revision are read one by one."""
 _AHEAD_BYTES = 32 << 20
 """So much of the values at the compact revision is read in pages. Each further value takes a request."""
 
@@ -122,7 +123,7 @@ def _state(client: Client, key: bytes, range_end: bytes, at: Revision, seek: See
     """The records that a compaction at `at` has kept, oldest first, without the keys that `seek` skips."""
     found = client.kv.range(key, range_end=range_end, revision=at, keys_only=True).items
     wanted = [item for item in found if seek is None or seek(item.key) == item.key]
-    are_most = len(wanted) > max(_PAGE_KEYS, len(found) // 2)
+    are_most = len(wanted) > max(_FEW_KEYS, len(found) // 2)
     ahead = _first_values(client, key, range_end, at) if are_most else {}
     for item in sorted(wanted, key=lambda key_value: (key_value.mod_revision, key_value.key)):
         whole = ahead.pop(item.key, None) or client.kv.get(item.key, revision=at)
@@ -134,7 +135,7 @@ def _first_values(client: Client, key: bytes, range_end: bytes, at: Revision) ->
     """The first items of the range by their keys, up to about `_AHEAD_BYTES`."""
     items: dict[bytes, results.KeyValue] = {}
     size = 0
-    for page in client.kv.range_pages(key, range_end=range_end, revision=at, page_keys=_PAGE_KEYS):
+    for page in client.kv.range_pages(key, range_end=range_end, revision=at):
         items.update((item.key, item) for item in page.items)
         size += sum(len(item.key) + len(item.value) for item in page.items)
         if size >= _AHEAD_BYTES:

@@ -9,8 +9,6 @@ from backstay.etcd.messages.transactions import prefix_end
 from backstay.formats.kubernetes_storage import has_controller, is_of_pod
 from backstay.history.fingerprint import KeyTable, is_workload, key_hash, resource_of
 
-_PAGE_VALUES = 50
-
 
 def contents_in_etcd(client: Client, deletion: Deletion, revision: int) -> Contents:
     """The contents at a revision of etcd's history. Raises the errors of the client."""
@@ -73,7 +71,7 @@ def _keys_of_pods(client: Client, directories: Iterable[str], revision: int) -> 
     """The keys of the objects that go with a Pod. Only their values tell that."""
     for directory in map(str.encode, directories):
         if not is_workload(resource_of(directory).decode()):
-            for page in client.kv.range_pages(directory, revision=revision, page_keys=_PAGE_VALUES):
+            for page in client.kv.range_pages(directory, revision=revision):
                 yield from (one.key for one in page.items if is_of_pod(one.value))
 
 

@@ -19,9 +19,9 @@ from backstay.etcd.messages import methods
 from backstay.etcd.messages.methods import CallShape, Method
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import PASSED_OVER, together
-from backstay.etcd.transport.diagnosis import after_answers
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.telemetry.log import log_request
+lazy from backstay.etcd.transport.diagnosis import after_answers
 
 _log = logging.getLogger(__name__)
 _ROUND_PAUSE_SECONDS = 0.1

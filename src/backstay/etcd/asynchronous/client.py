@@ -8,13 +8,13 @@ from backstay.etcd.asynchronous.cluster import AsyncCluster
 from backstay.etcd.asynchronous.kv import AsyncKV
 from backstay.etcd.asynchronous.lease import AsyncLease
 from backstay.etcd.asynchronous.maintenance import AsyncMaintenance
-from backstay.etcd.asynchronous.watch import AsyncWatcher
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.messages.methods import Method
-from backstay.etcd.messages.watch import WatchRequest
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import AsyncClosing
 from backstay.text.values import Revision
+lazy from backstay.etcd.asynchronous.watch import AsyncWatcher
+lazy from backstay.etcd.messages.watch import WatchRequest
 
 
 class AsyncClient(AsyncClosing):

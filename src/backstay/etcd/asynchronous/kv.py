@@ -7,18 +7,11 @@ from backstay.etcd import grpc_errors
 from backstay.etcd.asynchronous.calls import AsyncCaller
 from backstay.etcd.grpc_errors import CallFailed
 from backstay.etcd.messages import methods, results
-from backstay.etcd.messages.requests import (
-    DEFAULT_PAGE_KEYS,
-    PageReader,
-    PutOptions,
-    RangeOptions,
-    delete_request,
-    put_request,
-    range_request,
-)
-from backstay.etcd.messages.transactions import Compare, Operation, txn_request
+from backstay.etcd.messages.pagination import DEFAULT_PAGE_KEYS, PageReader
+from backstay.etcd.messages.requests import PutOptions, RangeOptions, delete_request, put_request, range_request
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.text.values import Revision
+lazy from backstay.etcd.messages.transactions import Compare, Operation, txn_request
 
 
 class AsyncKV:
@@ -80,14 +73,16 @@ class AsyncKV:
     ) -> AsyncIterator[results.RangeResult]:
         """All keys with `prefix`, sorted, in pages. All pages have the same revision: `revision`, or the newest if it is 0.
 
-        With `range_end`, the keys from `prefix` up to but not including `range_end`.
+        With `range_end`, the keys from `prefix` up to but not including `range_end`. A page has at most `page_keys` keys.
         It yields at least one page, so the caller gets the revision even of an empty range. Raises `RevisionCompacted` if that
         revision is compacted in the meantime; then start again at the newest revision.
         """
-        options: RangeOptions = {"limit": page_keys, "keys_only": keys_only, "serializable": serializable}
-        reader = PageReader(prefix, revision, options, range_end=range_end)
+        options: RangeOptions = {"keys_only": keys_only, "serializable": serializable}
+        reader = PageReader(prefix, revision, options, page_keys=page_keys, range_end=range_end)
         while not reader.is_over:
-            yield reader.accept(results.range_of(await self._caller.unary(methods.RANGE, reader.request())))
+            page = reader.accept(results.range_of(await self._caller.unary(methods.RANGE, reader.request())))
+            if page is not None:
+                yield page
 
     async def put(self, key: bytes, value: bytes, **options: Unpack[PutOptions]) -> results.PutResult:
         """Write a key."""

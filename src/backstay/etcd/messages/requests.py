@@ -5,15 +5,12 @@ This module is pure.
 
 from typing import TypedDict
 
-from backstay.etcd.messages.results import RangeResult
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats.sort_order import SortOrder, SortTarget
 from backstay.text.values import LeaseId, Revision, after_prefix
 
 FROM_KEY = b"\x00"
 """As `range_end`, this means: every key from the given key on."""
-
-DEFAULT_PAGE_KEYS = 1000
 
 
 def prefix_end(prefix: bytes) -> bytes:
@@ -65,32 +62,3 @@ def put_request(key: bytes, value: bytes, options: PutOptions) -> rpc.PutRequest
 def delete_request(key: bytes, range_end: bytes, *, previous: bool) -> rpc.DeleteRangeRequest:
     """The request for a deletion."""
     return rpc.DeleteRangeRequest(key=key, range_end=range_end, prev_kv=previous)
-
-
-class PageReader:
-    """Reads a prefix page by page: it builds the request for each page, until `is_over` is true.
-
-    All pages have the same revision: `revision`, or the revision of the first answer if `revision` is 0.
-    With `range_end`, the range begins at the key `prefix` instead, and ends before `range_end`.
-    """
-
-    def __init__(
-        self, prefix: bytes, revision: Revision | int, options: RangeOptions, *, range_end: bytes = b""
-    ) -> None:
-        self.is_over = False
-        self._key, self._range_end = prefix or FROM_KEY, range_end or prefix_end(prefix)
-        self._revision = revision
-        self._options = options
-
-    def request(self) -> rpc.RangeRequest:
-        """The request for the next page."""
-        options: RangeOptions = {**self._options, "range_end": self._range_end, "revision": self._revision}
-        return range_request(self._key, options)
-
-    def accept(self, page: RangeResult) -> RangeResult:
-        """Continue after `page`, and return it."""
-        self._revision = self._revision or page.header.revision
-        self.is_over = not page.more or not page.items
-        if page.items:
-            self._key = page.items[-1].key + b"\x00"
-        return page

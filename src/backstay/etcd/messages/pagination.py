@@ -1,0 +1,127 @@
+"""Splits a range read into requests, so that etcd's work is linear in the number of keys and each response is small.
+
+etcd counts every key up to the `range_end` of a request, whatever its `limit` is. If each request asked for the rest of the range,
+reading it would take quadratic time. Each request therefore covers a window that is expected to contain only a few pages, and the
+count in the response corrects the width of the next window. The estimates affect only the cost: every request starts directly
+after the last key that was received, and the last request extends to the end of the range.
+
+This module is pure.
+"""
+
+import math
+from dataclasses import replace
+
+from backstay.etcd.messages.requests import FROM_KEY, RangeOptions, prefix_end, range_request
+from backstay.etcd.messages.results import RangeResult
+from backstay.etcd.pb import rpc_pb2 as rpc
+from backstay.text.values import Revision
+
+DEFAULT_PAGE_KEYS = 1000
+
+_FIRST_PAGE_KEYS = 50
+"""The limit of the first request for values, whose sizes are not known yet."""
+_PAGE_BYTES = 2 << 20
+_WINDOW_KEYS = 2000
+"""The number of keys that a window should contain. Counting them costs etcd about as much as handling one more request."""
+_MOST_WINDOW_KEYS = 5 * _WINDOW_KEYS
+_GROWTH_BITS = 4
+"""Faster growth would cross a gap in fewer requests, but etcd would count more of the keys behind the gap."""
+
+
+class PageReader:
+    """Builds the request for each page of a prefix, until `is_over` is true.
+
+    All pages have the same revision: `revision`, or the revision of the first response if `revision` is 0. With `range_end`, the
+    range starts at the key `prefix` instead and ends before `range_end`. A page has at most `page_keys` keys, and fewer if the
+    previous page had large values.
+    """
+
+    def __init__(
+        self, prefix: bytes, revision: Revision | int, options: RangeOptions, *, page_keys: int, range_end: bytes = b""
+    ) -> None:
+        self.is_over = False
+        self._key = prefix or FROM_KEY
+        self._range_end = range_end or prefix_end(prefix)
+        self._window_end = self._range_end
+        self._window = _Window()
+        self._revision = revision
+        self._options = options
+        self._page_keys = page_keys
+        self._limit = page_keys if options.get("keys_only") else min(page_keys, _FIRST_PAGE_KEYS)
+        self._unread = 0
+
+    def request(self) -> rpc.RangeRequest:
+        """Return the next request."""
+        bounds: RangeOptions = {"range_end": self._window_end, "revision": self._revision, "limit": self._limit}
+        return range_request(self._key, self._options | bounds)
+
+    def accept(self, response: RangeResult) -> RangeResult | None:
+        """Advance past `response` and return it as a page, whose `count` and `more` refer to the whole rest of the range.
+
+        Returns None if the window was empty and more keys follow.
+        """
+        self._revision = self._revision or response.header.revision
+        if self._window_end == self._range_end:
+            self._unread = response.count
+            self.is_over = not response.more or not response.items
+        page = replace(response, count=self._unread, more=not self.is_over)
+        if self.is_over:
+            return page
+        self._unread -= len(page.items)
+        self._window.adjust(response)
+        if page.items:
+            self._key = page.items[-1].key + b"\x00"
+            self._limit = self._limit_after(page)
+        self._window_end = self._next_window_end()
+        return page if page.items else None
+
+    def _limit_after(self, page: RangeResult) -> int:
+        """Return the number of keys that fit into a page if they are as large as the keys in `page`."""
+        size = sum(len(item.key) + len(item.value) for item in page.items)
+        fitting = max(1, _PAGE_BYTES * len(page.items) // size)
+        return min(fitting, 2 * self._limit, self._page_keys) if self._page_keys > 0 else 0
+
+    def _next_window_end(self) -> bytes:
+        end = self._window.end_after(self._key)
+        if end is None or self._unread <= _WINDOW_KEYS:
+            return self._range_end
+        return end if self._range_end == FROM_KEY else min(end, self._range_end)
+
+
+class _Window:
+    """The width of the next request. Keys are treated as binary fractions, and the width is 2 to the power of `-_bits`."""
+
+    def __init__(self) -> None:
+        self._bits = 0
+        self._was_too_wide = True
+
+    def end_after(self, key: bytes) -> bytes | None:
+        """Return the end of the window that starts at `key`, or None if it extends past the last possible key."""
+        length = math.ceil(self._bits / 8)
+        end = _number(key, length) + (1 << (8 * length - self._bits))
+        return end.to_bytes(length) if end.bit_length() <= 8 * length else None
+
+    def adjust(self, response: RangeResult) -> None:
+        """Correct the width by the number of keys that etcd counted in the last window."""
+        is_too_wide = response.count > _MOST_WINDOW_KEYS
+        if is_too_wide:
+            self._bits += round(math.log2(response.count / _WINDOW_KEYS))
+            if self._was_too_wide and response.items:
+                # The keys share a long prefix, so that only the keys themselves show how dense they are.
+                self._bits = max(self._bits, _bits_for_density(response))
+        elif not response.more:
+            self._bits = max(0, self._bits - _GROWTH_BITS)
+        self._was_too_wide = is_too_wide
+
+
+def _bits_for_density(page: RangeResult) -> int:
+    """Return the width of a window in which the keys are as dense as in `page`."""
+    first = page.items[0].key
+    last = page.items[-1].key
+    length = max(len(first), len(last))
+    span = _number(last, length) - _number(first, length)
+    return 8 * length - (span * _WINDOW_KEYS // len(page.items)).bit_length()
+
+
+def _number(key: bytes, length: int) -> int:
+    return int.from_bytes(key[:length].ljust(length, b"\x00"))
