@@ -8,6 +8,7 @@ has a dot, it is an API group: custom groups must have a dot, and no built-in di
 The prefix is the API server's `--etcd-prefix`: usually `/registry`; on OpenShift `/kubernetes.io` and `/openshift.io`.
 """
 
+import functools
 from collections.abc import Iterable, Iterator
 
 from backstay.kube.resources import Resource, Resources
@@ -29,12 +30,17 @@ def clean_prefix(text: str) -> str:
     return "/" + "/".join(part for part in text.split("/") if part)
 
 
+@functools.cache
+def _built_in() -> Resources:
+    return Resources()
+
+
 class Layout:
     """Where the objects of a cluster are in its etcd. `resources` include those that its CRDs define."""
 
     def __init__(self, prefixes: Iterable[str] = PREFIXES, resources: Resources | None = None) -> None:
         self.prefixes = tuple(dict.fromkeys(clean_prefix(prefix) for prefix in prefixes))
-        self.resources = resources or Resources()
+        self.resources = resources or _built_in()
         self._starts = tuple(f"{prefix}/".encode() for prefix in self.prefixes)
         # Directory (everything up to the last slash) -> (group, resource, kind, namespace). Keys of one directory
         # follow each other, and a store has few directories, so nearly every key costs one lookup.

@@ -6,9 +6,12 @@
 import itertools
 from array import array
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import cached_property
 
+from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.formats import hashkv, mvcc, schema
 from backstay.formats.mvcc import KeyValue, Record
@@ -22,6 +25,8 @@ lazy from backstay.sources.offset_tables import RecordLocations, chosen
 lazy from backstay.sources.prefilter import Sieve
 
 _ALL = Selection()
+_SEARCHES_BEFORE_INDEX = 8
+"""Indexing all keys takes about as long as this many searches through the file."""
 
 
 class StoredSource(Closing):
@@ -31,6 +36,7 @@ class StoredSource(Closing):
         self._store = store
         self.path = store.path
         self._whole: tuple[Revision, RecordLocations] | None = None
+        self._searches: Counter[Revision] = Counter()
 
     def describe(self) -> str:
         return self._store.describe()
@@ -73,8 +79,8 @@ class StoredSource(Closing):
         at = self._checked(revision)
         if not key:
             return None
-        if self._whole is not None and self._whole[0] == at:
-            return record_offsets.item(self._store, self._whole[1].get(key))
+        if (index := self._index_for_lookup(at)) is not None:
+            return record_offsets.item(self._store, index.get(key))
         try:
             record = self._newest_record(key, at)
         except lookup.TooManyHits:
@@ -121,9 +127,14 @@ class StoredSource(Closing):
 
     def records(self, selection: Selection, first: Revision = FIRST) -> Iterator[Record]:
         matches = selection.matches
-        for record in self._store.records(first):
-            if record.item.key and matches(record.item.key):
-                yield record
+        seek = selection.seek
+        for data, spans in self._store.pages(first):
+            for _, start, value, end in spans:
+                key = hashkv.user_key(data, value, end)
+                if key and matches(key) and (seek is None or seek(key) == key):
+                    record = mvcc.decode_record(data[start:value], data[value:end])
+                    if record.revision.main >= first:
+                        yield record
 
     def live_sizes(self, revision: Revision = NEWEST) -> Iterator[tuple[Entry, int]]:
         """Every key with the size of its record in bytes."""
@@ -186,6 +197,19 @@ class StoredSource(Closing):
         if selection == _ALL:
             self._whole = at, alive
         return alive
+
+    def _index_for_lookup(self, at: Revision) -> RecordLocations | None:
+        """Return the index of all keys at `at`, or None if this lookup should search the file. Repeated lookups build the index."""
+        if self._whole is not None and self._whole[0] == at:
+            return self._whole[1]
+        self._searches[at] += 1
+        if self._searches[at] == _SEARCHES_BEFORE_INDEX:
+            # A search still finds the intact keys of a corrupt file, and it reports the corruption that affects its key.
+            with suppress(errors.FormatError):
+                index = self._alive(_ALL, at)
+                self._searches.clear()
+                return index
+        return None
 
     def _checked(self, revision: Revision) -> Revision:
         return hashkv.check_revision(revision, self.revision, self.compact_revision)

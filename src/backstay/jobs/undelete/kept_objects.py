@@ -1,10 +1,12 @@
 """Reads every kept version of all objects, for `kube search --history`: all copies, their archives, and the running etcd."""
 
+import hashlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 
 from backstay import errors
+from backstay.formats.mvcc import KeyValue
 from backstay.jobs.undelete.copy_search import Copy, copies_of
 from backstay.jobs.undelete.object_history import Period, has_gaps, report_omissions
 from backstay.kube.cluster_uid import is_same_etcd
@@ -25,8 +27,11 @@ from backstay.resolve.store_keys import decrypted
 from backstay.sources.repository.open import open_state
 from backstay.telemetry import Reporter
 
-Versions = Callable[[Objects], Iterator[KubernetesObject]]
-"""The wanted versions in one state and its history. Raises `ResourceUnknown` if that state does not know their type."""
+Versions = Callable[[Objects, Callable[[KeyValue], bool]], Iterator[KubernetesObject]]
+"""Yields the wanted versions in one state and its history, and decodes only the items that the given function accepts.
+
+Raises `ResourceUnknown` if that state does not know their type.
+"""
 
 
 class KeptObjects:
@@ -39,6 +44,7 @@ class KeptObjects:
         self._reporter = reporter
         self._settings = kube.settings()
         self._seen: set[tuple[bytes, int, str]] = set()
+        self._digests: set[bytes] = set()
         self._ranges: list[tuple[int, int]] = []
         self._times: list[datetime] = []
         self._locked: set[datetime] = set()
@@ -121,7 +127,7 @@ class KeptObjects:
 
     def _new_in(self, objects: Objects) -> Iterator[KubernetesObject]:
         try:
-            for obj in self._versions(objects):
+            for obj in self._versions(objects, self._is_unread):
                 version = obj.key, obj.mod_revision, text(obj.json, "metadata", "uid")
                 if version not in self._seen:
                     self._seen.add(version)
@@ -130,6 +136,14 @@ class KeptObjects:
             self._unknown_type = unknown
         else:
             self._knows_type = True
+
+    def _is_unread(self, item: KeyValue) -> bool:
+        """Check whether `item` is read for the first time. Its value is compared too, because a restored etcd reuses revisions."""
+        digest = hashlib.sha256(b"%d %d %b" % (item.mod_revision, len(item.key), item.key))
+        digest.update(item.value)
+        count = len(self._digests)
+        self._digests.add(digest.digest())
+        return len(self._digests) > count
 
     @contextmanager
     def _opened(self, repository: Repository, state: State) -> Iterator[Objects]:

@@ -21,6 +21,12 @@ class Converter:
         self._definition = definition
         self._custom: dict[str, CustomType] = {}
 
+    def with_definitions(self, definition: Callable[[str], JsonObject | None]) -> Converter:
+        """Return a converter for other CustomResourceDefinitions that shares the prepared defaults of built-in kinds."""
+        other = Converter(self._release, definition)
+        other._defaults = self._defaults
+        return other
+
     def served(self, identity: Identity, json: JsonObject) -> tuple[JsonObject, str]:
         """The object as an API server returns it, and an empty text.
 

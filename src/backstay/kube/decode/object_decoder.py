@@ -6,6 +6,8 @@ The key has the object's name, and the value has its version and kind. Like the 
 `metadata.resourceVersion`, which is not stored: it is the revision of the last write.
 """
 
+import copy
+
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.decode.plan import Plans
 from backstay.kube.decode.value import Decoded, ValueDecoder
@@ -38,6 +40,12 @@ class ObjectDecoder:
         self.layout = layout
         self._decryption = decryption
         self._values = ValueDecoder(Plans(shipped_table(), release, with_managed_fields=with_managed_fields))
+
+    def with_layout(self, layout: Layout) -> ObjectDecoder:
+        """Return a decoder for another layout that shares the prepared decoding plans."""
+        other = copy.copy(self)
+        other.layout = layout
+        return other
 
     def decode(self, item: KeyValue) -> KubernetesObject:
         """The object in `item`. Raises nothing: errors go into its `problem`."""

@@ -11,6 +11,7 @@ from backstay.errors import FormatError
 lazy from backstay.formats.size_limits import MAX_DEPTH, MOST_VALUES, has_too_many_values
 
 _SURROGATE = re.compile("[\ud800-\udfff]")
+_SURROGATE_ESCAPE = re.compile(r"\\u[dD][89a-fA-F]")
 
 
 def decode(data: bytes) -> Any:
@@ -32,7 +33,7 @@ def decode(data: bytes) -> Any:
     if text.count("{") + text.count("[") > MAX_DEPTH and _is_too_deep(value):
         raise FormatError("JSON is nested too deeply", offset=0, why=f"more than {MAX_DEPTH} levels")
     # Valid UTF-8 can hold half of a surrogate pair only as an escape.
-    return _without_surrogates(value) if "\\u" in text or "\\U" in text else value
+    return _without_surrogates(value) if _SURROGATE_ESCAPE.search(text) else value
 
 
 def _is_too_deep(value: Any) -> bool:

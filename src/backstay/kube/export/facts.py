@@ -13,7 +13,7 @@ from backstay.kube.values import KubernetesObject
 
 def look_up(objects: Objects, reference: Reference) -> KubernetesObject | None:
     """The object that `reference` names; None if the source does not have it."""
-    resource = objects.resources.of_kind(reference.group, reference.kind)
+    resource = objects.of_kind(reference.group, reference.kind)
     if resource is None or resource.namespaced != bool(reference.namespace):
         return None
     return objects.get(resource, reference.name, reference.namespace)

@@ -508,5 +508,5 @@ def _json(objects: Objects, reference: Reference) -> dict[str, object] | None:
 
 
 def _is_scoped_right(objects: Objects, reference: Reference) -> bool:
-    resource = objects.resources.of_kind(reference.group, reference.kind)
+    resource = objects.of_kind(reference.group, reference.kind)
     return resource is not None and resource.namespaced == bool(reference.namespace)

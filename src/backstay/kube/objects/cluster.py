@@ -6,6 +6,7 @@ resources come from its CustomResourceDefinitions, which are read once, and only
 
 import difflib
 import functools
+import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple
@@ -35,6 +36,8 @@ lazy from backstay.sources.prefilter import Sieve
 
 _DEFINITIONS = "customresourcedefinitions"
 _NO_NAME = Identity("", "", "", "", "", "")
+_resources_by_digest: dict[bytes, tuple[Resource, ...]] = {}
+"""The resources of each definition that was decoded, by the SHA-256 of its value. Definitions are large and rarely change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +117,11 @@ class Objects(Closing):
     def at(self, revision: Revision) -> Objects:
         """The objects of the same source at another revision, in the form of the same release."""
         settings = replace(self.settings, at=revision, release=self.release, prefixes=self.layout.prefixes)
-        return Objects(self.source, settings, self._sample)
+        found = Objects(self.source, settings, self._sample)
+        # A search through history visits many revisions, and preparing a decoder takes longer than using it once.
+        found._decoder = self._decoder.with_layout(found.layout)
+        found._converter = self._converter.with_definitions(found._definition)
+        return found
 
     def as_in(self, release: Release) -> Objects:
         """The same objects as a server of `release` returns them."""
@@ -141,8 +148,7 @@ class Objects(Closing):
         choice = Choice(self.layout.resources.find(_DEFINITIONS))
         # Every release prints a CRD in the same way, so any release can be used here, and none has to be detected.
         decoder = ObjectDecoder(self.layout, OLDEST, self.settings.decryption)
-        decoded = (decoder.decode(item).json for item in self._items(choice))
-        return Resources(resources_of(json for json in decoded if json is not None))
+        return Resources(resource for item in self._items(choice) for resource in _defined_by(item, decoder))
 
     @functools.cached_property
     def undefined(self) -> tuple[Resource, ...]:
@@ -155,6 +161,10 @@ class Objects(Closing):
         if new:
             self.resources = Resources((*self.resources.custom, *new))
             self.layout.use(self.resources)
+
+    def of_kind(self, group: str, kind: str) -> Resource | None:
+        """Return the resource of a kind, or None. The CustomResourceDefinitions are read only if the kind is not built in."""
+        return self.layout.resources.of_kind(group, kind) or self.resources.of_kind(group, kind)
 
     def find(self, text: str) -> Resource:
         """The resource that a person's word stands for (`deploy`, `widgets.example.com`). Raises `ResourceUnknown`."""
@@ -293,16 +303,20 @@ class Objects(Closing):
         """Like `history`. If the source is a backup in a repository, the versions in earlier backups are included."""
         return (self._past(record) for record in self.source.versions(key) if self._shows(record))
 
-    def past(self, choice: Choice = ANYTHING) -> Iterator[Past]:
-        """Every stored revision of the chosen objects, in the order of revisions."""
-        for selection in self.selections(choice):
+    def past(
+        self, choice: Choice = ANYTHING, *, is_wanted: Callable[[KeyValue], bool] = lambda item: True
+    ) -> Iterator[Past]:
+        """Every stored revision of the chosen objects, in the order of revisions.
+
+        Revisions that `is_wanted` rejects are skipped without being decoded.
+        """
+        seek = self.seek([choice.namespace]) if choice.namespace and choice.resource is None else None
+        for selection in self.selections(choice, seek):
             for record in self.source.records(selection):
                 identity = self.layout.identify(record.item.key)
-                if not self._shows(record) or (
-                    choice != ANYTHING and (identity is None or not _fits(identity, choice))
-                ):
-                    continue
-                yield self._past(record)
+                is_chosen = choice == ANYTHING or (identity is not None and _fits(identity, choice))
+                if is_chosen and self._shows(record) and is_wanted(record.item):
+                    yield self._past(record)
 
     def close(self) -> None:
         """Close the source."""
@@ -352,6 +366,18 @@ class Objects(Closing):
             directory = self.layout.directory(choice.resource, choice.namespace or "", prefix=prefix)
             is_one = choice.name is not None and (choice.namespace is not None or not choice.resource.namespaced)
             yield Selection(directory + (choice.name or "").encode() if is_one else directory)
+
+
+def _defined_by(item: KeyValue, decoder: ObjectDecoder) -> tuple[Resource, ...]:
+    """Return the resources that a stored CustomResourceDefinition defines."""
+    digest = hashlib.sha256(item.value).digest()
+    resources = _resources_by_digest.get(digest)
+    if resources is None:
+        definition = decoder.decode(item)
+        resources = tuple(resources_of([definition.json] if definition.json is not None else []))
+        if not definition.encrypted:  # otherwise the result depends on the caller's keys
+            _resources_by_digest[digest] = resources
+    return resources
 
 
 def _fits(identity: Identity, choice: Choice) -> bool:

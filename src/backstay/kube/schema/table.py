@@ -120,11 +120,13 @@ def message_name(api_version: str, kind: str) -> str:
     return f"{directory}.{version if slash else api_version}.{kind}"
 
 
+@functools.cache
 def _message(line: str) -> Message:
     name, since, until, *words = line.split(" ")
     return Message(name, _release(since, OLDEST), None if until == "-" else Release.parse(until), tuple(words))
 
 
+@functools.cache
 def _field(word: str, release: Release) -> Field:
     number, json, kind, *more = word.split(":")
     flags, since, until, was = (*more, "", "", "", "")[:4]

@@ -3,7 +3,7 @@
 A match in the value of a Secret is listed without that value.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
@@ -18,12 +18,13 @@ from backstay.cli.commands.kube.progress import watched
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
 from backstay.errors import ExitStatus
+from backstay.jobs.undelete.kept_objects import KeptObjects
 from backstay.kube.resource_arguments import warn_if_absent
 from backstay.resolve.kube_settings import KubeSettings
 from backstay.resolve.sources import find_repository
 lazy from backstay.cli.output.object_changes import value_text
 lazy from backstay.cli.output.tables import columns
-lazy from backstay.jobs.undelete.kept_objects import KeptObjects
+lazy from backstay.formats.mvcc import KeyValue
 lazy from backstay.kube import search
 lazy from backstay.kube.objects import Choice, Objects
 lazy from backstay.kube.printers.objects import without_managed_fields
@@ -196,15 +197,26 @@ def _searches(text: str, label: str, field: str, jsonpath: str, *, ignore_case: 
 
 
 def _objects(
-    objects: Objects, types: str, namespace: str | None, wanted: str, *, history: bool, reads_secrets: bool
+    objects: Objects,
+    is_unread: Callable[[KeyValue], bool] = lambda item: True,
+    *,
+    types: str,
+    namespace: str | None,
+    wanted: str,
+    history: bool,
+    reads_secrets: bool,
 ) -> Iterator[KubernetesObject]:
     """The objects to search, without those that obviously do not contain `wanted`."""
     is_default = bool(wanted) and may_be_default(wanted, objects)
     sieve = sieve_for(wanted, objects.release, shows_secrets=reads_secrets, is_default=is_default)
     chosen = [Choice(objects.find(type_name), namespace) for type_name in types.split(",") if type_name]
+
+    def is_wanted(item: KeyValue) -> bool:
+        return is_unread(item) and (sieve is None or sieve.may_hold(item.value))
+
     for choice in chosen or [Choice(None, namespace)]:
         if history:
-            yield from (past.object for past in objects.past(choice) if past.object is not None)
+            yield from (past.object for past in objects.past(choice, is_wanted=is_wanted) if past.object is not None)
         else:
             yield from objects.objects(choice, sieve=sieve)
 
