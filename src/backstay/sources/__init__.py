@@ -8,7 +8,8 @@ This package never writes to a source, and does not interpret values as Kubernet
             print(entry.key, entry.mod_revision)
 """
 
-lazy from backstay.sources.key_text import key_bytes, key_text
+# Not lazy, because importing the module `key_text` would then replace the function of the same name.
+from backstay.sources.key_text import key_bytes, key_text
 lazy from backstay.sources.open import LIVE, open_direct
 lazy from backstay.sources.selection import Selection
 lazy from backstay.sources.source import Entry, Source
