@@ -6,10 +6,12 @@ from itertools import islice
 from pathlib import Path
 
 from backstay.backups.archive.batch_writer import Cutter
+from backstay.backups.archive.cache_warming import warm_cache
 from backstay.backups.archive.root_backup import archive_directory
 from backstay.backups.archive.spool import Spool
 from backstay.backups.archive.uploader import Sender
 from backstay.config.parser import load
+from backstay.durable.state_directory import StateDirectory
 from backstay.formats.mvcc import KeyValue, encode_key_value
 from backstay.repository.records import StoredRecord
 from backstay.resolve.repositories import Access, opened_repository, state_of
@@ -50,6 +52,7 @@ class BusyDay:
         (cluster,) = configuration.clusters
         with opened_repository(configuration.repositories["near"].location, access, SilentReporter()) as repository:
             state = state_of(access, repository)
+            repository.changes_cache = StateDirectory(access.state_directory).changes_cache(repository.id)
             spool = Spool(archive_directory(state.directory, cluster), repository, is_pruned=True)
             with Sender(repository, spool) as sender:
                 cutter = Cutter(
@@ -73,6 +76,7 @@ class BusyDay:
                     cutter.cut(tail)
                     sender.finish()
                     cutter.prune(tail)
+                    warm_cache(repository, tail.root, tail.batches, tail.cut)
         return len(self._versions)
 
     def _all_writes(self) -> Iterator[Write]:

@@ -55,6 +55,10 @@ class StateDirectory:
         """The documents that `status` has read from a remote repository."""
         return self.path / "status-cache" / repository_id
 
+    def changes_cache(self, repository_id: str) -> Path:
+        """The last change of each key in the archive of a repository, encrypted."""
+        return self.path / "changes-cache" / repository_id
+
     def secrets_of(self, configuration_file: Path) -> Path:
         """The private keys and secret files of a backstay.toml that is in a git working tree."""
         digest = hashlib.sha256(os.fsencode(configuration_file)).hexdigest()

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from backstay import errors
@@ -83,6 +84,8 @@ class Repository:
         self.trust = trust
         self.services = services
         self.checked = CheckedManifests()
+        self.changes_cache: Path | None = None
+        """The directory of `archive.changes_cache`; None if no cache may be used."""
         self.documents: Documents | None = None
         """If it is set, `read_documents` reads each document only once. Set it only for one short piece of work."""
         self.damage_reports = DamageReports(store)

@@ -347,7 +347,8 @@ def opened_repository(
     Raises `RepositoryRolledBack` if this host remembers a newer state of the repository, or another repository in its place.
 
     `read_only` is for commands that only read, and for dry runs; `may_pin` lets them still reserve a backup. `cache` is a directory
-    for blocks of a remote repository, which stay encrypted. Commands that verify or write must not use a cache.
+    for blocks of a remote repository, which stay encrypted; it also enables the cache of last changes in the state directory.
+    Commands that verify or write must not use a cache.
 
     With `accepts_remains`, the recovery kit as an identity opens a repository whose older files are gone
     (`backups.repair.recovery_kit`).
@@ -403,6 +404,8 @@ def opened_repository(
         if cache is not None and repository.is_sealed and parse_location(location).scheme != "file":
             # These objects never change, and each read checks their seal or signature.
             repository.store = CachingStore(store, cache, (object_names.RUNS, object_names.MANIFESTS))
+        if repository.is_sealed and (cache is not None or for_changes_of):
+            repository.changes_cache = StateDirectory(access.state_directory).changes_cache(repository.id)
         documents = StateDirectory(access.state_directory).status_cache(repository.id)
         if reads_only_new and parse_location(location).scheme != "file":
             with suppress(OSError):

@@ -1,5 +1,6 @@
 """A state after many batches comes from the last change of each key. It is the same as if all batches were merged."""
 
+import hashlib
 import random
 from collections import Counter
 from pathlib import Path
@@ -8,8 +9,11 @@ from typing import Any
 import pytest
 
 from backstay import errors
+from backstay.backups.archive import cache_warming
+from backstay.backups.archive.root_backup import Root, end_of
 from backstay.backups.restore.rebuild import rebuild
 from backstay.blobs.interface import read_all
+from backstay.blobs.location import parse_location
 from backstay.formats import mvcc
 from backstay.repository.archive import last_changes
 from backstay.repository.archive.moments import open_chosen
@@ -30,6 +34,7 @@ class Day:
 
     def __init__(self, seed: int) -> None:
         self.repo = SampleRepository()
+        self.cache: Path | None = None
         cluster, chance = small_history(seed), random.Random(seed)
         self.writer = BatchWriter(self.repo, self.repo.back_up(cluster))
         self.first = cluster.revision
@@ -50,6 +55,7 @@ class Day:
 
     def open(self, revision: int) -> PointReader:
         repository = self.repo.repository()
+        repository.changes_cache = self.cache
         return open_chosen(repository, choose(repository, self.repo.catalogue().points, str(revision)))
 
     def file(self, revision: int, spill: Path) -> object:
@@ -130,3 +136,76 @@ def test_a_second_opening_does_not_fetch_the_proven_batches_again(monkeypatch: p
     monkeypatch.setattr(RunReader, "authenticate", lambda reader: proven.append(reader.name))
     assert [second.newest(record.key, day.last) for record in state] == state
     assert proven == day.writer.names[32:-1]
+
+
+@pytest.fixture
+def cached_day(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Day:
+    """A day whose first batches are in the cache, but not in the memory of the process."""
+    if native.absent is not None:
+        pytest.skip("only the extension collects the last changes")
+    monkeypatch.setattr(last_changes, "_WORTH_CACHING_BYTES", 1)
+    day = Day(4)
+    day.cache = tmp_path
+    list(PointView(day.open(day.last)).alive(day.last - 5))
+    last_changes._in_use.clear()
+    return day
+
+
+def _state_and_deletions(day: Day) -> object:
+    last_changes._in_use.clear()
+    view = PointView(day.open(day.last))
+    return list(view.alive(day.last)), sorted(view.deleted_keys(range(day.first + 1, day.last + 1), lambda key: key))
+
+
+def test_cached_batches_are_not_unpacked_and_the_result_is_the_same(
+    cached_day: Day, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    unpacked: list[str] = []
+    original = RunReader.proven_frames
+
+    def counted(reader: RunReader) -> list[tuple[bytes, int]]:
+        unpacked.append(reader.name)
+        return original(reader)
+
+    monkeypatch.setattr(RunReader, "proven_frames", counted)
+    with_cache = _state_and_deletions(cached_day)
+    assert 0 < len(unpacked) < 12
+    cached_day.cache = None
+    assert with_cache == _state_and_deletions(cached_day)
+
+
+def test_the_cache_is_encrypted_and_a_forged_entry_is_ignored(cached_day: Day, tmp_path: Path) -> None:
+    (entry,) = tmp_path.glob("*/*")
+    sealed = entry.read_bytes()[32:]
+    assert b"/key/" not in sealed
+    forged = sealed[:-1] + bytes([sealed[-1] ^ 1])
+    entry.write_bytes(hashlib.sha256(forged).digest() + forged)
+    with_cache = _state_and_deletions(cached_day)
+    cached_day.cache = None
+    assert with_cache == _state_and_deletions(cached_day)
+
+
+def test_the_cache_does_not_hide_a_corrupt_batch(cached_day: Day) -> None:
+    point = cached_day.open(cached_day.last)
+    reader = next(batch.reader for batch in point._archived.batches if batch.reader.footer.count)  # type: ignore[attr-defined]
+    content = bytearray(reader._whole)
+    content[reader.footer.frames[0].offset + 9] ^= 1
+    reader._whole = bytes(content)
+    reader._is_name_checked = False  # like a batch that is too large to be hashed when it is opened
+    with pytest.raises(errors.ObjectDamaged):
+        list(PointView(point).alive(cached_day.last))
+
+
+def test_the_timer_fills_the_cache_only_at_its_interval(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(last_changes, "_WORTH_CACHING_BYTES", 1)
+    monkeypatch.setattr(cache_warming, "_LEAST_REVISIONS", 1)
+    day = Day(4)
+    repository = day.repo.repository()
+    repository.changes_cache = tmp_path
+    monkeypatch.setattr(cache_warming, "parse_location", lambda _: parse_location("/local"))
+    (point,) = day.repo.catalogue().points
+    root = Root(point.lineage, point.sequence, end_of(day.first, []))
+    cache_warming.warm_cache(repository, root, 63, day.last)
+    assert not list(tmp_path.iterdir())
+    cache_warming.warm_cache(repository, root, 64, day.last)
+    assert len(list(tmp_path.glob("*/*"))) == (native.absent is None)

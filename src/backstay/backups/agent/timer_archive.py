@@ -43,7 +43,8 @@ from backstay.runtime.wait import poll
 from backstay.runtime.workers import Workers, outcome
 from backstay.telemetry.log import describe_failure
 lazy from backstay.backups.agent.deletion_claims import claim_extra_backup
-lazy from backstay.backups.archive.follower import Follower
+lazy from backstay.backups.archive.cache_warming import warm_cache
+lazy from backstay.backups.archive.follower import Follower, FollowerStatus
 lazy from backstay.backups.archive.service import timer_follower
 lazy from backstay.backups.create.live_snapshot import ReadCluster
 lazy from backstay.etcd.change_stream import newest_revision
@@ -257,8 +258,14 @@ class TimerArchive:
         if status.revision != before.revision:
             if status.until is not None:
                 self.extended.add(copy.name)
+                self._warm_cache(copy, repository, status)
             report = replace(report, last_batch=0 if status.until is None else int(status.until.timestamp()))
         return replace(report, until=status.known, revision=status.revision, paused="")
+
+    def _warm_cache(self, copy: RepositoryCopy, repository: Repository, status: FollowerStatus) -> None:
+        root = newest_root(archive_directory(copy.state_of(repository).directory, copy.cluster))
+        if root is not None:
+            warm_cache(repository, root, status.batches, status.revision)
 
     def _follower(self, copy: RepositoryCopy, repository: Repository, look: _Look) -> AbstractContextManager[Follower]:
         return timer_follower(

@@ -67,6 +67,8 @@ class FollowerStatus:
     problem: errors.BackstayError | None
     resent: int = 0
     """How many files the storage had lost or cut short, and has got again from this follower."""
+    batches: int = 0
+    """How many batches follow the last backup."""
 
 
 class Follower:
@@ -124,6 +126,7 @@ class Follower:
             sum(entry.size for entry in waiting),
             self._problem or unsent,
             self._sender.resent,
+            0 if self._tail is None else self._tail.batches,
         )
 
     def has_lost_batch(self) -> bool:

@@ -55,7 +55,7 @@ class CachingStore(ForwardingStore):
         block_bytes: int = BLOCK_BYTES,
     ) -> None:
         super().__init__(inner)
-        self._disk = _Blocks(directory, limit_bytes, "XDG_CACHE_HOME")
+        self._disk = BlockFiles(directory, limit_bytes, "XDG_CACHE_HOME")
         self._prefixes = tuple(prefixes)
         self._block = block_bytes
         self.usage = CacheUsage()
@@ -128,7 +128,7 @@ class ListingCacheStore(ForwardingStore):
 
     def __init__(self, inner: BlobStore, directory: Path, *, uncached: tuple[str, ...] = ()) -> None:
         super().__init__(inner)
-        self._disk = _Blocks(directory, LIMIT_BYTES // 4, "`state_dir` in backstay.toml")
+        self._disk = BlockFiles(directory, LIMIT_BYTES // 4, "`state_dir` in backstay.toml")
         self._listed: dict[str, Blob] = {}
         self._uncached = uncached
 
@@ -162,7 +162,7 @@ class ListingCacheStore(ForwardingStore):
         return hashlib.sha256(text.encode()).hexdigest()
 
 
-class _Blocks:
+class BlockFiles:
     """The files of a cache. After an error of the disk, a block counts as missing. The `setting` chooses `directory`."""
 
     def __init__(self, directory: Path, limit: int, setting: str) -> None:

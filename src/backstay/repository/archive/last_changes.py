@@ -1,7 +1,8 @@
 """The last change of each key in the first batches after a backup. That is all that a later state needs of them.
 
 A day has millions of records, but few keys. So each batch is read once, and hashed on the way. The result stands in for hundreds
-of batches, and also tells which keys they delete. If there is none, callers merge the batches.
+of batches, and also tells which keys they delete. If there is none, callers merge the batches. `changes_cache.py` keeps
+results on the host, and then only the batches after a cached result are unpacked.
 """
 
 from bisect import bisect_right
@@ -15,8 +16,10 @@ from backstay.blobs.wrappers.prefetch import ahead
 from backstay.durable.room import spare_memory
 from backstay.repository.archive.batches import Batch
 from backstay.repository.archive.windows import Window
+from backstay.repository.repository import Repository
 from backstay.repository.run.reader import MemoryRun, RunReader
 from backstay.runtime import native
+lazy from backstay.repository.archive.changes_cache import CachedChanges, ChangesCache
 
 _LEAST_BYTES = 48 << 20
 _MOST_BYTES = 256 << 20
@@ -30,6 +33,8 @@ _LEFT_OUT = 8
 _MOST_MERGED = 24
 """Up to so many batches are merged one by one."""
 _MOST_KEPT = 2
+_WORTH_CACHING_BYTES = 128 << 20
+"""A result is cached if at least this many bytes had to be unpacked for it."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -58,7 +63,7 @@ def known_changes(window: Window, revision: int) -> LastChanges | None:
     return next(filter(None, (_in_use.get(batch.reader.name) for batch in newest_first)), None)
 
 
-def last_changes(window: Window, revision: int, reads_at_once: int) -> LastChanges | None:
+def last_changes(repository: Repository, window: Window, revision: int) -> LastChanges | None:
     """Those of most batches of `window` up to `revision`. Raises `ObjectDamaged`, and the errors of the storage.
 
     None for a few batches, without the Rust extension, if the keys need too much memory, or if a record is unusual. Only the name
@@ -70,7 +75,7 @@ def last_changes(window: Window, revision: int, reads_at_once: int) -> LastChang
     results = _known.setdefault(batches[0].reader, deque(maxlen=_MOST_KEPT))
     found = known_changes(window, revision)
     if found is None and None not in results:
-        found = _read(batches[:-_LEFT_OUT], reads_at_once)
+        found = _read(repository, batches[:-_LEFT_OUT])
     if found is not None:
         _in_use[found.batches[-1]] = found
     if found not in results:
@@ -83,18 +88,36 @@ def _up_to(window: Window, revision: int) -> Sequence[Batch]:
     return window.batches[: bisect_right(window.batches, revision, key=lambda batch: batch.notes.end)]
 
 
-def _read(batches: Sequence[Batch], reads_at_once: int) -> LastChanges | None:
+def _read(repository: Repository, batches: Sequence[Batch]) -> LastChanges | None:
+    cache = None if repository.changes_cache is None else ChangesCache(repository.changes_cache)
+    cached = (cache and cache.longest(batches)) or CachedChanges(0, [], [])
+    covered = batches[: cached.batches]
+    later = batches[cached.batches :]
+    reads_at_once = repository.store.features().reads_at_once
+    for call in ahead((batch.reader.authenticate for batch in covered), reads_at_once):
+        call()
     changes = native.extension.LastChanges(min(max(spare_memory(), _LEAST_BYTES), _MOST_BYTES))
-    calls = (partial(_frames_of, batch) for batch in reversed(batches))
+    calls = (partial(_frames_of, batch) for batch in reversed(later))
     for call in ahead(calls, min(max(reads_at_once, _LEAST_READERS), _MOST_READERS)):
         batch, frames = call()
         if batch.reader.footer.vanished or not changes.add_run(frames, batch.notes.start, batch.notes.end):
             return None
-    contents, deleted = changes.finish(_FRAME_BYTES)
     first = batches[0].notes
-    last = batches[-1].notes
-    run = MemoryRun(f"the changes up to {batches[-1].reader.name}", first.lineage, first.start, last.end, contents)
+    if covered and not changes.add_run(cached.frames, first.start, covered[-1].notes.end):
+        return None
+    cached.frames.clear()  # frees their memory before the result is built
+    contents, deleted = changes.finish(_FRAME_BYTES)
+    # The cached frames do not show the deletion of a key that was created again.
+    deleted = sorted((dict(cached.deleted) | dict(deleted)).items())
+    if cache is not None and _unpacked_bytes(later) >= _WORTH_CACHING_BYTES:
+        cache.add(batches, CachedChanges(len(batches), [(content, items) for content, items, *_ in contents], deleted))
+    name = f"the changes up to {batches[-1].reader.name}"
+    run = MemoryRun(name, first.lineage, first.start, batches[-1].notes.end, contents)
     return LastChanges([batch.reader.name for batch in batches], run, deleted)
+
+
+def _unpacked_bytes(batches: Sequence[Batch]) -> int:
+    return sum(frame.unpacked for batch in batches for frame in batch.reader.footer.frames)
 
 
 def _frames_of(batch: Batch) -> tuple[Batch, list[tuple[bytes, int]]]:

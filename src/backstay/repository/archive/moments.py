@@ -162,7 +162,7 @@ class MomentReader(PointReader):
         return self._later
 
     def _last_changes(self, revision: int) -> LastChanges | None:
-        return last_changes(self._archived, revision, self._repository.store.features().reads_at_once)
+        return last_changes(self._repository, self._archived, revision)
 
     def _of_next(self, window: Window) -> list[RunReader]:
         """The runs of the next backup that begin where the window does.

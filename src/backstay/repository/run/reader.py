@@ -105,7 +105,9 @@ class RunReader:
         self._end = trailer.offset
         sealed = self._tail[LENGTH_SIZE : LENGTH_SIZE + trailer.length]
         self._check_length(self._tail[:LENGTH_SIZE], trailer.length)
-        self._seal = SealReader(header, repository, keys(header.epoch, name), name)
+        self.epoch = keys(header.epoch, name)
+        """The key of the run; None in a plaintext repository."""
+        self._seal = SealReader(header, repository, self.epoch, name)
         content = self._seal.open(trailer.number, sealed, is_last=True)
         self.footer: Footer = decode_footer(content, kind, name)
         self._check_frames(trailer.number)

@@ -1,0 +1,78 @@
+"""An encrypted cache on this host for the results of `last_changes.py`, so that a day of batches is unpacked only once.
+
+An entry describes a chain of batches from its first batch on. Its name is derived from the name of the last batch, which contains
+the hash of the whole chain. It is encrypted with a key that is derived from the epoch keys of all these batches, so reading or
+forging an entry requires the same keys as reading the batches. An entry that cannot be decrypted is treated as missing.
+
+The cache saves only decryption and decompression: callers still compare every stored batch with the SHA-256 in its name.
+"""
+
+import hashlib
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+
+from backstay.blobs.wrappers.cache import BlockFiles
+from backstay.repository.archive.batches import Batch
+from backstay.repository.compression import pack, unpack
+
+_LIMIT_BYTES = 256 << 20
+_NONCE_BYTES = 12
+_KEY_BYTES = 32
+_PURPOSE = b"backstay/v1 last changes "
+"""Part of each name and key. Change it when the content of an entry changes, so that older entries are ignored."""
+
+
+class CachedChanges(NamedTuple):
+    """The last changes in the first `batches` batches of a chain: frames with their numbers of records, and the deleted keys."""
+
+    batches: int
+    frames: list[tuple[bytes, int]]
+    deleted: list[tuple[bytes, int]]
+
+
+class ChangesCache:
+    """The entries in `directory`, for an encrypted repository. Disk errors are ignored, and the directory may be deleted."""
+
+    def __init__(self, directory: Path) -> None:
+        self._files = BlockFiles(directory, _LIMIT_BYTES, "`state_dir` in backstay.toml")
+
+    def longest(self, chain: Sequence[Batch]) -> CachedChanges | None:
+        """Return the entry that covers the most batches at the start of `chain`, or None if there is none."""
+        for count in range(len(chain), 0, -1):
+            sealed = self._files.read(_name(chain[count - 1]))
+            if sealed is None or len(sealed) < _NONCE_BYTES:
+                continue
+            try:
+                content = _cipher(chain[:count]).decrypt(sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:], None)
+            except InvalidTag:
+                continue
+            entry = msgspec.msgpack.decode(content, type=CachedChanges)
+            return entry._replace(frames=[(unpack(frame, "the cache"), items) for frame, items in entry.frames])
+        return None
+
+    def add(self, chain: Sequence[Batch], entry: CachedChanges) -> None:
+        """Store the entry for all batches of `chain`."""
+        packed = entry._replace(frames=[(pack(frame), items) for frame, items in entry.frames])
+        nonce = os.urandom(_NONCE_BYTES)
+        self._files.write(_name(chain[-1]), nonce + _cipher(chain).encrypt(nonce, msgspec.msgpack.encode(packed), None))
+
+
+def _name(last: Batch) -> str:
+    return hashlib.sha256(_PURPOSE + last.reader.name.encode()).hexdigest()
+
+
+def _cipher(chain: Sequence[Batch]) -> AESGCM:
+    secrets = []
+    for epoch in dict.fromkeys(batch.reader.epoch for batch in chain):
+        assert epoch is not None, "a plaintext repository has no cache"
+        secrets.append(epoch.secret)
+    info = _PURPOSE + chain[-1].reader.name.encode()
+    return AESGCM(HKDF(SHA256(), _KEY_BYTES, None, info).derive(b"".join(secrets)))
