@@ -7,10 +7,12 @@ import subprocess
 import sys
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from backstay.cli.app import run
+from backstay.kube.decode import ObjectDecoder
 from tests.support.backups.sample_repository import Cluster
 from tests.support.kubernetes.kubectl_output import cluster
 from tests.support.samples import kubernetes_cases
@@ -204,3 +206,24 @@ def test_a_text_is_found_in_base64_that_is_stored_as_json(
     stored.put(f"/registry/{kind.lower()}s/shop/db".encode(), json.dumps(obj, separators=(",", ":")).encode())
     assert run(["kube", "search", str(stored.file(tmp_path / "etcd.db")), "open-sesame", "--show-secrets"], {}) == 0
     assert "user:open-sesame@db" in capsys.readouterr().out
+
+
+def test_a_search_through_several_backups_decodes_each_version_once(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    repository = str(tmp_path / "repository")
+    key = str(tmp_path / "key")
+    environment = {"BACKSTAY_STATE_DIR": str(tmp_path / "state"), "BACKSTAY_HOST_ROOT": str(tmp_path)}
+    Path(repository).mkdir()
+    assert run(["init", repository, "--new-identity", key, "--recovery-kit", str(tmp_path / "kit")], environment) == 0
+    store = Cluster()
+    for name in ("first", "second", "third"):
+        config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": "shop"}}
+        store.put(f"/registry/configmaps/shop/{name}".encode(), json.dumps(config_map).encode())
+        file = str(store.file(tmp_path / f"{name}.db"))
+        assert run(["backup", repository, "--from", file, "--cluster", "shop"], environment) in (0, 3)
+    capsys.readouterr()
+    with mock.patch.object(ObjectDecoder, "decode", autospec=True, side_effect=ObjectDecoder.decode) as decode:
+        run(["kube", "search", repository, "shop", "--history", "--identity", key, "-o", "json"], environment)
+    assert [hit["name"] for hit in json.loads(capsys.readouterr().out)] == ["first", "second", "third"]
+    assert decode.call_count == 3

@@ -121,7 +121,8 @@ def _cancelling(watcher: Watcher) -> Iterator[Watcher]:
 
 def _state(client: Client, key: bytes, range_end: bytes, at: Revision, seek: Seek | None) -> Iterator[Record]:
     """The records that a compaction at `at` has kept, oldest first, without the keys that `seek` skips."""
-    found = client.kv.range(key, range_end=range_end, revision=at, keys_only=True).items
+    pages = client.kv.range_pages(key, range_end=range_end or key + b"\0", revision=at, keys_only=True)
+    found = [item for page in pages for item in page.items]
     wanted = [item for item in found if seek is None or seek(item.key) == item.key]
     are_most = len(wanted) > max(_FEW_KEYS, len(found) // 2)
     ahead = _first_values(client, key, range_end, at) if are_most else {}

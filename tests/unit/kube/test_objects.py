@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterator
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -11,14 +12,16 @@ from backstay import errors
 from backstay.formats import bbolt, mvcc, schema
 from backstay.formats.mvcc import RevisionKey
 from backstay.formats.protowire import bytes_field, int_field
+from backstay.kube import crds
 from backstay.kube.compare.changes import changes
+from backstay.kube.decode.plan import Plans
 from backstay.kube.encryption import Decryption
 from backstay.kube.encryption.providers import KeyProvider, NamedKey
 from backstay.kube.export.export import Export
 from backstay.kube.objects import Choice, Objects, Settings, open_objects
 from backstay.kube.release import Release
 from backstay.kube.resource_arguments import not_found
-from backstay.sources import open_direct
+from backstay.sources import lookup, open_direct
 from backstay.text.values import Revision
 from tests.support.backups.sample_repository import Cluster
 from tests.unit.kube.kubernetes_values import envelope, metadata, pod, write_store
@@ -238,3 +241,30 @@ def test_an_export_reports_unknown_fields_that_it_drops(tmp_path: Path) -> None:
 
 
 SPECS = (bytes_field(10, b"node-a"), bytes_field(900, b"of a release to come"))
+
+
+def test_repeated_lookups_stop_searching_the_file(objects: Objects) -> None:
+    keys = [key for key, _ in WRITES]
+    with mock.patch.object(lookup, "newest_record", wraps=lookup.newest_record) as search:
+        found = [objects.source.get(key) for key in keys * 10]
+    assert search.call_count < len(keys)
+    assert found == found[: len(keys)] * 10
+    assert [item.key for item in found[:7] if item is not None] == keys[:5]
+
+
+def test_the_history_of_a_namespace_does_not_decode_the_records_of_others(objects: Objects) -> None:
+    with mock.patch.object(mvcc, "decode_record", wraps=mvcc.decode_record) as decode:
+        assert [past.key for past in objects.past(Choice(namespace="other"))] == [b"/registry/pods/other/web"]
+    assert not [call for call in decode.call_args_list if b"/pods/default/" in call.args[1]]
+
+
+def test_older_revisions_reuse_the_decoder_and_the_decoded_definitions(objects: Objects) -> None:
+    expected = objects.find("wd")
+    assert objects.read(b"/registry/pods/other/web") is not None
+    with (
+        mock.patch.object(Plans, "_make", side_effect=AssertionError("a plan was built again")),
+        mock.patch.object(crds, "as_v1", side_effect=AssertionError("a definition was decoded again")),
+    ):
+        older = objects.at(Revision(5))
+        assert older.read(b"/registry/pods/other/web") is not None
+        assert older.of_kind("shop.example.com", "Widget") == expected

@@ -4,6 +4,7 @@ from collections.abc import Set
 
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.revision_times import Moments, moments_around
+from backstay.sources.live import LiveSource
 from backstay.sources.selection import Selection, seek_among
 from backstay.sources.source import FIRST
 from backstay.text.values import Revision
@@ -12,6 +13,9 @@ from backstay.text.values import Revision
 def deletions(objects: Objects, keys: Set[bytes], since: Revision = FIRST) -> dict[bytes, Moments]:
     """The times between which each of `keys` was deleted. Deletions that are compacted, or before `since`, are left out."""
     revisions: dict[bytes, Revision] = {}
+    if keys and isinstance(objects.source, LiveSource):
+        # Skip the state at the compact revision, which takes long to read and does not contain deletions.
+        since = max(since, Revision(objects.source.compact_revision + 1))
     for prefix in objects.layout.prefixes if keys else ():
         for record in objects.source.records(Selection(f"{prefix}/".encode(), seek=seek_among(keys)), since):
             if record.revision.tombstone and record.item.key in keys:

@@ -197,7 +197,7 @@ class Objects(Closing):
     ) -> Seek:
         """A `Selection.seek` that skips the objects of other namespaces, and of known resources that are not wanted.
 
-        Objects without a namespace are not skipped. Only a repository uses this hint, so the caller must still filter.
+        Objects without a namespace are not skipped. A source may ignore this hint, so the caller must still filter.
         """
         return KeyRanges(self.layout.prefixes, lambda: self._defined, is_wanted, namespaces).seek
 
