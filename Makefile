@@ -94,6 +94,7 @@ bench: peers ## measure, side by side with etcd's own tools
 	@$(RUN) -m bench.server
 	@$(RUN) -m bench.pages
 	@$(RUN) -m bench.repository
+	@$(RUN) -m bench.everyday
 
 bench-large: peers ## the same of a store of 8 GiB, beside etcd's own tools: 60 GiB of disk, an hour
 	@$(RUN) -m bench.files --sizes 8GiB --runs 1

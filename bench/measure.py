@@ -8,6 +8,7 @@ separate thread records the exact time of the exit; sampling every few milliseco
 import contextlib
 import os
 import subprocess
+import tempfile
 import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -16,6 +17,7 @@ from pathlib import Path
 from statistics import median
 
 SAMPLE_MILLISECONDS = 10
+_SHOWN_BYTES = 2000
 _TICKS = os.sysconf("SC_CLK_TCK")
 
 
@@ -39,16 +41,12 @@ def run(
     """Run `command` to its end. Raises `BenchFailed` when its status is not `allowed`; 3 says that there were warnings."""
     environment = {**_clean_environment(), **(environment or {})}
     begun = time.perf_counter()
-    with subprocess.Popen(
-        [str(part) for part in command],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        env=environment,
-    ) as process:
-        assert process.stdout is not None
-        os.set_blocking(process.stdout.fileno(), False)
-        output = b""
+    with (
+        tempfile.TemporaryFile() as output,  # a pipe would block a program with long output between two samples
+        subprocess.Popen(
+            [str(part) for part in command], stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment
+        ) as process,
+    ):
         private = mapped = 0
         with ThreadPoolExecutor(1) as pool:
             exited = pool.submit(_time_of_exit, process.pid)
@@ -56,13 +54,13 @@ def run(
                 now_private, now_mapped = memory(process.pid)
                 private = max(private, now_private)
                 mapped = max(mapped, now_mapped)
-                output += process.stdout.read() or b""
         seconds = exited.result() - begun
-        output += process.stdout.read() or b""
         _, wait_status, usage = os.wait4(process.pid, 0)
         status = process.returncode = os.waitstatus_to_exitcode(wait_status)
-    if status not in allowed:
-        raise BenchFailed(f"{' '.join(map(str, command))}: status {status}\n{output.decode(errors='replace')[-2000:]}")
+        if status not in allowed:
+            output.seek(max(0, output.seek(0, os.SEEK_END) - _SHOWN_BYTES))
+            text = output.read().decode(errors="replace")
+            raise BenchFailed(f"{' '.join(map(str, command))}: status {status}\n{text}")
     return Measurement(seconds, usage.ru_utime + usage.ru_stime, private, mapped)
 
 
