@@ -1,6 +1,6 @@
 # The image for those who have a container engine: `podman build -t backstay .` The same files come from `make image` without one.
-FROM python:3.15-slim-bookworm AS build
-COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
+FROM docker.io/library/python:3.15-slim-bookworm AS build
+COPY --from=docker.io/mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates make git
 COPY . /source
 WORKDIR /source

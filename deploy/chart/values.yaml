@@ -1,6 +1,6 @@
 # Backs up the etcd of this cluster. Required: `image.repository` and `configuration`.
 
-# The image of backstay in your registry. Unless given, the tag is the version of the chart.
+# The image of backstay, including the registry, such as registry.example/backstay. Unless given, the tag is the version of the chart.
 image:
   repository: ""
   tag: ""
@@ -18,7 +18,9 @@ image:
 #         key: /etc/kubernetes/pki/etcd/healthcheck-client.key
 #         tier: production
 #         repositories: [far]
-#         maintain: true      # also run a drill each day, and delete expired backups
+#         companions: [kubeadm]   # also save the control-plane files
+#         keep_changes: 7d        # also save every change between two backups
+#         maintain: true          # also run a drill each day, and delete expired backups
 #
 # A webhook URL must not be in the ConfigMap. Write `alert: file:/run/secrets/backstay-alerts/alert-1`, and put the URL into the
 # key alert-1 of the Secret backstay-CLUSTER-alerts. The chart replaces a URL in `alert` with such a reference.
@@ -66,6 +68,12 @@ service:
 serviceAccount:
   annotations: {}
 podLabels: {}
+podAnnotations: {}
+# Annotations of the CronJobs, the Deployment and the DaemonSet, such as `argocd.argoproj.io/sync-wave`.
+annotations: {}
+# Further environment variables of the backstay containers, in the format of a container's `env` and `envFrom`.
+extraEnv: []
+extraEnvFrom: []
 # Resolve the names of Services, such as an Alertmanager in the cluster. Then all names depend on the DNS of the cluster.
 clusterDNS: false
 
@@ -73,6 +81,13 @@ clusterDNS: false
 node: ""
 # Keys of further taints of the nodes with etcd. Those of kubeadm, k3s, RKE2 and OpenShift are tolerated.
 tolerate: []
+# Further tolerations, and further labels that a node must have, in the format of a pod's spec.
+tolerations: []
+nodeSelector: {}
+# Replaces the default affinity, which selects the nodes with the etcd or control-plane role.
+affinity: {}
+# The default is system-cluster-critical for the pods on etcd nodes in kube-system, and none otherwise.
+priorityClassName: ""
 # When to check whether a backup is due, in the format of cron. Unless given, it follows from the tier.
 # The times of the backups themselves are `schedule` and `timezone` of the tier in `configuration`.
 schedule: ""
@@ -89,13 +104,16 @@ memory: 1Gi
 scratch: 16Gi
 # A CPU limit, such as 1 or 500m, if a quota of the namespace demands one. It slows backups down.
 cpu: ""
+# The requests and limits of the backstay containers. They override `memory`, `cpu` and the default requests, which are
+# {cpu: 100m, memory: 256Mi, ephemeral-storage: 64Mi}.
+resources: {}
 
 # For Prometheus and Grafana in the same cluster.
 monitoring:
   # A ServiceMonitor, and node_exporter on the nodes with etcd, which serves the files in `metricsDir`. Not needed if the nodes
   # have a node_exporter that reads this directory.
   serviceMonitor: false
-  exporter: prom/node-exporter:v1.9.1
+  exporter: quay.io/prometheus/node-exporter:v1.9.1
   # The alert rules (PrometheusRule), once for all clusters that report to the same Prometheus.
   rules: false
   # The board for Grafana, as a ConfigMap that the sidecar of Grafana's chart loads.

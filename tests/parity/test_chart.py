@@ -1,6 +1,7 @@
 """The Helm chart creates the same objects as `backstay deploy cronjob`, and refuses typing errors in its values."""
 
 import json
+import re
 import subprocess
 import tomllib
 from collections.abc import Mapping
@@ -361,3 +362,56 @@ def test_by_default_two_pods_start_before_kubernetes_compacts_a_change(
 ) -> None:
     found = deployed(tmp_path, KUBEADM.replace('"production"', f'"development"\n{settings}'), [], capsys)
     assert found["CronJob/backstay-payments"]["spec"]["schedule"] == f"{schedule} * * * *"
+
+
+@pytest.mark.parametrize("is_service", [False, True])
+def test_the_conventional_values_reach_every_workload(package: Path, is_service: bool) -> None:
+    affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": []}, "podAntiAffinity": {}}
+    values: dict[str, Any] = {
+        "annotations": {"wave": "1"},
+        "podAnnotations": {"mesh": "off"},
+        "extraEnv": [{"name": "HTTPS_PROXY", "value": "http://proxy:3128"}],
+        "extraEnvFrom": [{"configMapRef": {"name": "more"}}],
+        "resources": {"requests": {"cpu": "250m"}, "limits": {"memory": "4Gi"}},
+        "nodeSelector": {"zone": "a"},
+        "affinity": affinity,
+        "tolerations": [{"key": "dedicated", "value": "etcd", "effect": "NoSchedule"}],
+        "priorityClassName": "backups",
+    }
+    setup = {"configuration": RANCHER, "cluster": "Payments_FRA", "secrets": {"identity": "operator"}}
+    if is_service:
+        setup = {"configuration": SERVICE, "secrets": SERVICE_SECRETS, "service": {"backupsClaim": "nfs"}}
+    workloads = [
+        each for each in objects(package, values | setup).values() if each["kind"] in ("CronJob", "Deployment")
+    ]
+    assert len(workloads) == (2 if is_service else 3)
+    for workload in workloads:
+        template = workload["spec"].get("jobTemplate", workload)["spec"]["template"]
+        pod = template["spec"]
+        (container,) = pod["containers"]
+        assert workload["metadata"]["annotations"] == values["annotations"]
+        assert template["metadata"]["annotations"]["mesh"] == "off"
+        assert (container["env"][-1:], container["envFrom"][1:]) == (values["extraEnv"], values["extraEnvFrom"])
+        assert container["resources"] == {
+            "requests": {"cpu": "250m", "memory": "256Mi", "ephemeral-storage": "64Mi"},
+            "limits": {"memory": "4Gi"},
+        }
+        assert (pod["nodeSelector"], pod["priorityClassName"]) == ({"zone": "a"}, "backups")
+        assert pod["tolerations"][-1:] == values["tolerations"]
+        assert pod["affinity"].keys() == affinity.keys() | ({"podAffinity"} if is_service else set())
+
+
+def test_image_names_are_fully_qualified() -> None:
+    """Podman and CRI-O do not assume Docker Hub."""
+    containerfile = (CHART.parents[1] / "Containerfile").read_text()
+    images = re.findall(r"(?:^FROM |--from=)(\S+:\S+)", containerfile, re.MULTILINE)
+    images.append(yaml.safe_load((CHART / "values.yaml").read_text())["monitoring"]["exporter"])
+    assert [image.partition("/")[0] for image in images] == ["docker.io", "docker.io", "quay.io"]
+
+
+def test_the_examples_save_the_control_plane_files_and_every_change() -> None:
+    commented = re.findall(r"^#   (.*)", (CHART / "values.yaml").read_text(), re.MULTILINE)
+    guide = (CHART.parents[1] / "docs/guide/helm.md").read_text().partition("```yaml")[2].partition("```")[0]
+    for example in ("\n".join(commented), guide):
+        cluster = yaml.safe_load(example)["configuration"]["clusters"]["payments"]
+        assert (cluster["companions"], cluster["keep_changes"]) == (["kubeadm"], "7d")

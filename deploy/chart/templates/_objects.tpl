@@ -23,6 +23,9 @@ metadata:
   labels:
     {{- $labels | nindent 4 }}
     app.kubernetes.io/version: {{ .root.Chart.AppVersion | quote }}
+  {{- with .root.Values.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   schedule: {{ .schedule | quote }}
   concurrencyPolicy: Forbid
@@ -39,5 +42,8 @@ spec:
       template:
         metadata:
           labels: {{- merge (fromYaml $labels) (.root.Values.podLabels | default dict) | toYaml | nindent 12 }}
+          {{- with .root.Values.podAnnotations }}
+          annotations: {{ toJson . }}
+          {{- end }}
         spec: {{- include "backstay.pod" . | nindent 10 }}
 {{- end -}}

@@ -24,8 +24,8 @@ hostNetwork: true
 dnsPolicy: {{ $values.clusterDNS | default false | ternary "ClusterFirstWithHostNet" "Default" }}
 restartPolicy: {{ .restarts | ternary "Always" "Never" }}
 terminationGracePeriodSeconds: 30
-{{- if eq .root.Release.Namespace "kube-system" }}
-priorityClassName: system-cluster-critical
+{{- with $values.priorityClassName | default (eq .root.Release.Namespace "kube-system" | ternary "system-cluster-critical" "") }}
+priorityClassName: {{ . }}
 {{- end }}
 {{- with $values.secrets.pull }}
 imagePullSecrets:
@@ -51,12 +51,15 @@ containers:
       {{- with .schedule }}
       - {name: BACKSTAY_RUN_SCHEDULE, value: {{ quote . }}}
       {{- end }}
+      {{- range $values.extraEnv }}
+      - {{ toJson . }}
+      {{- end }}
     envFrom:
       - secretRef: {name: {{ $values.secrets.credentials | default .description.name }}, optional: true}
-    resources:
-      requests: {cpu: 100m, memory: 256Mi, ephemeral-storage: 64Mi}
-      # By default no limit on processor time: a throttled backup would take longer than the RPO allows.
-      limits: {memory: {{ $values.memory }}{{ with $values.cpu }}, cpu: {{ quote . }}{{ end }}}
+      {{- range $values.extraEnvFrom }}
+      - {{ toJson . }}
+      {{- end }}
+    resources: {{ include "backstay.resources" $values }}
     # Root with one capability, because etcd's keys and the directory of metrics may belong to another user. With SELinux,
     # containers of the usual type cannot read the files of the host.
     securityContext:
@@ -86,12 +89,24 @@ volumes:
   {{- end }}
 {{- end -}}
 
+{{/* By default there is no CPU limit, because a throttled backup could take longer than the RPO allows. Gets the values. */}}
+{{- define "backstay.resources" -}}
+{{- $limits := dict "memory" .memory -}}
+{{- with .cpu }}{{ $_ := set $limits "cpu" (toString .) }}{{ end -}}
+{{- $defaults := dict "requests" (dict "cpu" "100m" "memory" "256Mi" "ephemeral-storage" "64Mi") "limits" $limits -}}
+{{- mergeOverwrite $defaults (.resources | default dict) | toJson -}}
+{{- end -}}
+
 {{/* The nodes with etcd. */}}
 {{- define "backstay.placement" -}}
-{{- if $.Values.node -}}
-nodeSelector:
-  kubernetes.io/hostname: {{ $.Values.node | quote }}
-{{- else }}
+{{- $selector := deepCopy ($.Values.nodeSelector | default dict) -}}
+{{- with $.Values.node }}{{ $_ := set $selector "kubernetes.io/hostname" . }}{{ end -}}
+{{- with $selector -}}
+nodeSelector: {{ toJson . }}
+{{- end }}
+{{- if $.Values.affinity }}
+affinity: {{ toJson $.Values.affinity }}
+{{- else if not $.Values.node }}
 affinity:
   nodeAffinity:
     requiredDuringSchedulingIgnoredDuringExecution:
@@ -108,6 +123,9 @@ tolerations:
   {{- $taints := list "node-role.kubernetes.io/control-plane" "node-role.kubernetes.io/master" "node-role.kubernetes.io/etcd" "CriticalAddonsOnly" }}
   {{- range concat $taints $.Values.tolerate | uniq }}
   - {key: {{ . }}, operator: Exists}
+  {{- end }}
+  {{- range $.Values.tolerations }}
+  - {{ toJson . }}
   {{- end }}
 {{- end -}}
 

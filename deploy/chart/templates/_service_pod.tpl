@@ -47,18 +47,21 @@
   {{- $user := $service.runAs | default 1001 | int -}}
   {{- $_ = merge $pod.securityContext (dict "runAsUser" $user "runAsGroup" $user "fsGroup" $user "fsGroupChangePolicy" "OnRootMismatch") -}}
 {{- end -}}
+{{- with $values.priorityClassName }}{{ $_ = set $pod "priorityClassName" . }}{{ end -}}
+{{- /* Pods that run at the same time share the claims, so they must share a node. */ -}}
+{{- $labels := dict "app.kubernetes.io/name" "backstay" "app.kubernetes.io/instance" $description.name -}}
+{{- $together := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $labels) -}}
+{{- $affinity := deepCopy ($values.affinity | default dict) -}}
+{{- $terms := append (dig "podAffinity" "requiredDuringSchedulingIgnoredDuringExecution" list $affinity) $together -}}
+{{- $_ = set $pod "affinity" (mergeOverwrite $affinity (dict "podAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" $terms))) -}}
 {{ toYaml $pod }}
-# Pods that run at the same time share the claims, so they must share a node.
-affinity:
-  podAffinity:
-    requiredDuringSchedulingIgnoredDuringExecution:
-      - topologyKey: kubernetes.io/hostname
-        labelSelector:
-          matchLabels: {app.kubernetes.io/name: backstay, app.kubernetes.io/instance: {{ $description.name }}}
-{{- with $values.tolerate }}
+{{- if or $values.tolerate $values.tolerations }}
 tolerations:
-  {{- range . }}
+  {{- range $values.tolerate }}
   - {key: {{ . }}, operator: Exists}
+  {{- end }}
+  {{- range $values.tolerations }}
+  - {{ toJson . }}
   {{- end }}
 {{- end }}
 {{- if and $service.etcdImage (or .maintains (and $description.maintain (not .restarts))) }}
