@@ -11,8 +11,10 @@ import pytest
 from backstay.backups.deploy.deployment import Deployment
 from backstay.cli.app import run
 from backstay.host import systemd
+from backstay.repository.object_names import RUNS
 from backstay.runtime.machine import SANDBOX_VARIABLE
 from backstay.testing import Etcd
+from tests.support.etcd.etcd_process import free_ports
 from tests.support.hosts.unit_runner import UnitRunner
 
 
@@ -44,6 +46,11 @@ class Host:
         return json.loads(printed.err.splitlines()[-1] if status else printed.out)
 
 
+def make_unwritable(repository: Path) -> None:
+    """Let every backup fail, even for root, because a file is in the place of the directory for its data."""
+    (repository / RUNS).write_text("")
+
+
 @pytest.fixture
 def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], etcd: Etcd) -> Host:
     monkeypatch.chdir(tmp_path)
@@ -63,8 +70,12 @@ def test_it_makes_the_first_backup_and_starts_the_timer_and_a_changed_unit_is_no
     assert run(["run", "--once", "--quiet"], host.environment) == 0
     assert not host.printed(), "in cron, every line becomes a mail"
 
-    again = host.run("deploy", "systemd", "--start")  # although no backup is due
-    assert again["output"][0].startswith("etcd: saved to 2 of 2 repositories")
+    again = host.run("deploy", "systemd", "--start")
+    assert (made["changed"], again["changed"], again["output"]) == (True, False, [])
+    host.systemd.disable(["backstay-etcd.timer"])
+    restarted = host.run("deploy", "systemd", "--start")  # takes a backup although none is due
+    assert restarted["changed"]
+    assert restarted["output"][0].startswith("etcd: saved to 2 of 2 repositories")
 
     host.run("deploy", "systemd", "--start", "--metrics-dir", str(host.root))
     assert (host.root / "backstay-etcd.prom").exists(), "a unit that nobody has edited is updated"
@@ -85,17 +96,18 @@ def test_it_makes_the_first_backup_and_starts_the_timer_and_a_changed_unit_is_no
 @pytest.mark.slow
 def test_a_first_backup_that_fails_shows_its_cause_and_the_timer_tries_again(host: Host) -> None:
     for place in ("near", "far"):
-        (host.root / place).rename(host.root / f"{place}-elsewhere")
-    failed = host.run("deploy", "systemd", "--start", status=1)
-    assert failed["code"] == "first-backup-failed"
-    assert "saved to 0 of 2 repositories" in failed["why"]
-    assert host.systemd.calls[-1] == "enable backstay-etcd.timer"
+        make_unwritable(host.root / place)
+    for _ in range(2):  # an unchanged host must not hide the failure
+        failed = host.run("deploy", "systemd", "--start", status=1)
+        assert failed["code"] == "first-backup-failed"
+        assert "saved to 0 of 2 repositories" in failed["why"]
+        assert host.systemd.calls[-1] == "enable backstay-etcd.timer"
 
 
 @pytest.mark.extended
 @pytest.mark.slow
 def test_a_first_backup_that_misses_one_repository_is_a_warning(host: Host) -> None:
-    (host.root / "far").rename(host.root / "far-elsewhere")
+    make_unwritable(host.root / "far")
     assert run(["deploy", "systemd", "--start"], host.environment) == 3
     printed = host.printed()
     assert "saved to 1 of 2 repositories" in printed
@@ -137,12 +149,15 @@ def test_only_a_process_that_has_exited_has_an_exit_status(code: str, status: in
 def test_the_units_get_the_keys_of_the_storage_from_the_shell_and_no_other_variable(host: Host) -> None:
     """systemd ignores the first variable of a file with a byte-order mark."""
     configuration = host.root / "backstay.toml"
-    configuration.write_text(configuration.read_text().replace(str(host.root / "far"), "sftp://nas.invalid/etcd"))
+    unreachable = f"sftp://nas@127.0.0.1:{free_ports(1)[0]}/etcd"
+    configuration.write_text(configuration.read_text().replace(str(host.root / "far"), unreachable))
+    (host.root / ".ssh").mkdir()
+    (host.root / ".ssh/known_hosts").touch()
     given = {"BACKSTAY_SFTP_PASSWORD": 'a"b$c', "AWS_SECRET_ACCESS_KEY": "of another program"}
     file = host.root / "etc/backstay/backstay-etcd.env"
     host.run("deploy", "systemd", "--start", "--dry-run", **given)
     assert not file.exists()
-    host.systemd.start = lambda unit: None  # type: ignore[method-assign]  # no test asks a name server
+    host.systemd.start = lambda unit: None  # type: ignore[method-assign]
     host.run("deploy", "systemd", "--start", **given)
     assert file.read_text() == 'BACKSTAY_SFTP_PASSWORD="a\\"b\\$c"\n'
     assert file.stat().st_mode & 0o777 == 0o600

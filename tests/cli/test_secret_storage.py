@@ -178,7 +178,7 @@ def test_credentials_stay_out_of_a_working_tree_in_etc(tmp_path: Path) -> None:
     subprocess.run(["git", "init", "--quiet", str(tmp_path / "etc")], check=True)
     file = VariablesFile(tmp_path, "shop")
     file.deploy({"BACKSTAY_PASSWORD": "canary"}, SilentReporter())
-    file.deploy({"BACKSTAY_SMTP_PASSWORD": "second"}, SilentReporter())
+    file.deploy({**file.read(), "BACKSTAY_SMTP_PASSWORD": "second"}, SilentReporter())
     assert file.read() == {"BACKSTAY_PASSWORD": "canary", "BACKSTAY_SMTP_PASSWORD": "second"}
     assert file.path.resolve().is_relative_to(tmp_path / "var/lib/backstay")
     assert file.path.stat().st_mode & 0o777 == 0o600

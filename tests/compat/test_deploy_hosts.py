@@ -138,3 +138,48 @@ def test_each_host_gets_the_webhook_in_a_private_file(is_inline: bool, laptop: L
     assert not [
         one for one in tmp_path.glob("cp?/etc/backstay/*") if "canary" in one.read_text() and one.stat().st_mode & 0o77
     ]
+
+
+def write_cluster(laptop: Laptop, name: str, location: object, etcd: Etcd) -> None:
+    (laptop.home / "clusters").mkdir(exist_ok=True)
+    (laptop.home / f"clusters/{name}.toml").write_text(
+        f'[repositories.far]\nlocation = "{location}"\n[clusters.{name}]\nendpoints = ["{etcd.endpoint}"]\n'
+        'tier = "production"\nrepositories = ["far"]\n'
+    )
+
+
+@pytest.mark.extended
+def test_a_directory_of_clusters_is_checked_completely_before_the_first_one_changes(
+    laptop: Laptop, tmp_path: Path, etcd: Etcd
+) -> None:
+    deploy = (*DEPLOY, "--config=clusters", "--root-key=recovery-near.txt")
+    laptop.hosts = "fra=cp1,ams=cp2"
+    write_cluster(laptop, "fra", tmp_path / "shared", etcd)
+    write_cluster(laptop, "ams", tmp_path / "missing/ams", etcd)
+    assert laptop.error(*deploy)["code"] == "storage-absent"
+    assert not (tmp_path / "shared").exists()
+
+    write_cluster(laptop, "ams", tmp_path / "shared", etcd)
+    reports = laptop.json(*deploy)
+    assert [(one["cluster"], len(one["created"]), one["changed"]) for one in reports] == [
+        ("fra", 1, True),
+        ("ams", 0, True),
+    ]
+    assert read_kit_file(laptop.home / "recovery-near.txt").keys.root.as_text() not in laptop.sent_to("cp1")
+
+    file = laptop.home / "clusters/ams.toml"
+    file.write_text(file.read_text().replace("production", "staging"))
+    screen = laptop.run(*deploy, "--dry-run").stdout
+    assert "cp1: is up to date" in screen
+    assert '+tier = "staging"' in screen
+
+
+@pytest.mark.extended
+def test_no_repository_is_created_unless_all_hosts_share_its_location(
+    laptop: Laptop, tmp_path: Path, etcd: Etcd
+) -> None:
+    laptop.install("backstay", f'cd "$BACKSTAY_HOST_ROOT" && {backstay_with_unit_runner()}')
+    write_cluster(laptop, "fra", "/proc/self/cwd/backups", etcd)  # a different directory on each host
+    refused = laptop.error(*DEPLOY, "--config=clusters", "--root-key=recovery-near.txt")
+    assert "cp2 does not find the repository far" in refused["what"]
+    assert not [*tmp_path.glob("cp?/backups"), *tmp_path.glob("cp?/etc")]

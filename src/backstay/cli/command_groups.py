@@ -8,6 +8,7 @@ particular command appears here.
 import copy
 import importlib
 import inspect
+import os
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import takewhile
@@ -18,7 +19,7 @@ from click.shell_completion import CompletionItem
 
 from backstay import errors
 from backstay.cli.arguments import check_new_paths, check_words, overridden, with_home
-from backstay.cli.command_table import ALONE, RARE, WRITES, CommandRow, Section
+from backstay.cli.command_table import ALONE, RARE, READS_DIRECTORIES, WRITES, CommandRow, Section
 from backstay.cli.early_options import readings, split_line
 from backstay.cli.grammar import (
     CompletedArgument,
@@ -40,6 +41,7 @@ lazy from backstay.cli.exit_codes import ExitStatuses, etcd_statuses
 lazy from backstay.cli.hints import explain_source, extra_argument, unknown_command, unknown_option
 lazy from backstay.cli.key_question import ask_for_standard_input, with_typed_key
 lazy from backstay.cli.options import option_groups
+lazy from backstay.cli.options.config_directory import with_one_file
 lazy from backstay.cli.options.option_groups import CommandBody
 lazy from backstay.cli.options.time_zone import require_zones
 lazy from backstay.runtime.memory import raise_oom_score
@@ -125,6 +127,10 @@ class Command(click.Command):
             return words
         argument = next((each for each in self.params if isinstance(each, CompletedArgument)), None)
         config, state = (value_of(option, words) or "" for option in ("--config", "--state-dir"))
+        if config and os.path.isdir(config) and not _reads_directories(ctx):
+            has_cluster = any("--cluster" in parameter.opts for parameter in self.params)
+            words = with_one_file(words, config, has_cluster_option=has_cluster)
+            config = value_of("--config", words) or ""
         with typed_in(caller_shell(ctx, config, state)):
             return words if argument is None else argument.complete(ctx, words)
 
@@ -387,3 +393,8 @@ def _help_when_alone(ctx: click.Context, /, **_values: Any) -> int | None:
         page = ctx.command.first_page if isinstance(ctx.command, LazyGroup) else ""
         click.echo(page or ctx.get_help())
     return None
+
+
+def _reads_directories(ctx: click.Context) -> bool:
+    """Check whether the command works on all configurations of a directory in --config."""
+    return ctx.command_path.removeprefix(ctx.find_root().command_path).strip() in READS_DIRECTORIES

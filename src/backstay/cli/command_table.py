@@ -239,3 +239,6 @@ TABLE: tuple[CommandRow, ...] = (
         ("version", "Print the versions, and whether the Rust extension runs", "version:version"),
     ),
 )
+
+READS_DIRECTORIES = frozenset({"status", "report", "console", "config check", "deploy systemd"})
+"""The commands that work on all configurations of a directory in --config. For the others, the command line selects one file."""

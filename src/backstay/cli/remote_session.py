@@ -23,6 +23,8 @@ FUNCTIONS = (
     *(member_calls.ask_pod, member_calls.renew_member, member_calls.promote_member),
     deployment.read_setup,
     *(deployment.plan_host, deployment.create_key, deployment.store_trust, deployment.start_backups),
+    *(deployment.put_marker, deployment.finds_marker, deployment.remove_marker),
+    *(deployment.check_credentials, deployment.store_repository),
     *(lock.lock_host, lock.announce),
     *(inspection.inspect_host, inspection.is_serving, inspection.list_sources, inspection.wait_for_kubectl),
     *(inspection.read_log_end, inspection.hash_own_member, inspection.ask_members, inspection.find_refusal),

@@ -159,6 +159,11 @@ class ClusterDirectory:
         """Locked by the service whose backstay.toml has a path with this `digest`."""
         return self.path / (f"lock-staying-maintainer-{digest}" if is_maintainer else f"lock-staying-{digest}")
 
+    @property
+    def repositories(self) -> Path:
+        """A file for each deployed repository, with its location."""
+        return self.path / "repositories"
+
     def archive_lock(self, copy: str) -> Path:
         """Locked while a run stores changes in this repository."""
         return self.path / f"lock-archive-{copy}"

@@ -12,6 +12,7 @@ from backstay import errors
 from backstay.crypto.recovery_kit import RecoveryKit, read_kit
 from backstay.repository.repository import Repository
 from backstay.resolve.identities import read_identity
+lazy from backstay.backups.create.kit_text import kit_locations
 lazy from backstay.repository.trust.update import require_root
 lazy from backstay.resolve.key_files import is_lasting
 
@@ -22,10 +23,11 @@ NEW_KEYS = "new-keys"
 
 
 class KitFile(NamedTuple):
-    """A kit, and the file or pipe that it came from."""
+    """A kit, and the file or pipe that it came from. `locations` are the repositories that its text lists."""
 
     path: Path
     keys: RecoveryKit
+    locations: tuple[str, ...] = ()
 
 
 def kit_file_name(repository: str) -> str:
@@ -41,7 +43,8 @@ def kit_files_in(directories: Iterable[Path], repositories: Iterable[str]) -> li
 
 def read_kit_file(path: Path) -> KitFile:
     """The kit, or only the root key, in a file. Raises `SigningKeyInvalid`."""
-    return KitFile(path, read_kit(read_identity(path, "--root-key", errors.SigningKeyInvalid), str(path)))
+    text = read_identity(path, "--root-key", errors.SigningKeyInvalid)
+    return KitFile(path, read_kit(text, str(path)), kit_locations(text))
 
 
 def readable_kits(paths: Iterable[Path]) -> Iterator[KitFile]:

@@ -56,14 +56,14 @@ def with_own_credentials(access: Access, name: str, location: str, saved: Mappin
     `access` must have the configuration in which `name` is at `location`.
     """
     scheme = parse_location(location).scheme
-    given = _general(scheme, access.environment)
+    given = general_variables(scheme, access.environment)
     known = for_storage(saved, name)
     if not has_login(scheme, given) or not has_login(scheme, known) or own_variables(access.environment, name):
         return access
     others = _without_general(scheme, access.environment)
     if reaches(location, replace(access, environment={**others, **saved})):
         return access
-    hidden = dict.fromkeys(_general(scheme, known), "")  # such as the region of the other provider
+    hidden = dict.fromkeys(general_variables(scheme, known), "")  # such as the region of the other provider
     own = {own_variable(variable, name): text for variable, text in (hidden | given).items()}
     return replace(access, environment={**others, **own})
 
@@ -73,11 +73,18 @@ def has_login(scheme: str, variables: Mapping[str, str]) -> bool:
     return any(map(variables.get, CREDENTIALS.get(scheme, ())))
 
 
-def _general(scheme: str, variables: Mapping[str, str]) -> dict[str, str]:
+def without_storage_variables(variables: Mapping[str, str]) -> dict[str, str]:
+    """Return `variables` without the credentials and settings of any storage."""
+    found = {name for scheme in CREDENTIALS for name in storage_variables(scheme, variables)} - set(_NEVER_HIDDEN)
+    return {name: text for name, text in variables.items() if name not in found}
+
+
+def general_variables(scheme: str, variables: Mapping[str, str]) -> dict[str, str]:
+    """Return the credentials and settings for this kind of storage that are not limited to one repository."""
     found = storage_variables(scheme, variables)
     return {name: text for name, text in found.items() if OWN_VARIABLE not in name and name not in _NEVER_HIDDEN}
 
 
 def _without_general(scheme: str, variables: Mapping[str, str]) -> dict[str, str]:
-    general = _general(scheme, variables)
+    general = general_variables(scheme, variables)
     return {name: text for name, text in variables.items() if name not in general}

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from backstay import errors
+from backstay.host.interface import UnitState
 from backstay.host.systemd import Systemd
 from backstay.runtime.child_processes import python_environment
 from backstay.runtime.machine import SANDBOX_VARIABLE
@@ -39,6 +40,7 @@ class UnitRunner(Systemd):
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._root = directory.parents[2]
+        self._active = self._root / "run/active-units"
         self._printed: tuple[str, ...] = ()
         self._status: int | None = None
         self.calls: list[str] = []
@@ -75,9 +77,17 @@ class UnitRunner(Systemd):
 
     def enable(self, units: Sequence[str]) -> None:
         self.calls.append(f"enable {' '.join(units)}")
+        self._active.mkdir(parents=True, exist_ok=True)
+        for unit in units:
+            (self._active / unit).touch()
+
+    def state(self, unit: str) -> UnitState:
+        return UnitState.ACTIVE if (self._active / unit).exists() else UnitState.INACTIVE
 
     def disable(self, units: Sequence[str]) -> None:
         self.calls.append(f"disable {' '.join(units)}")
+        for unit in units:
+            (self._active / unit).unlink(missing_ok=True)
 
     def restart(self, unit: str) -> None:
         self.calls.append(f"restart {unit}")

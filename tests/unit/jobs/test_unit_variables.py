@@ -36,13 +36,11 @@ def test_two_logins_of_one_provider_are_never_mixed(
     assert additions(saved, given) == added
 
 
-def test_only_the_first_deployment_replaces_the_key_that_has_created_the_repository(file: VariablesFile) -> None:
+def test_the_file_of_config_init_is_initial_until_the_first_deployment(file: VariablesFile) -> None:
     file.extend(OF_PERSON, Mock())
-    reporter = Mock()
-    for shell in (OF_HOST, OF_HOST, OF_PERSON):
-        file.deploy(shell, reporter)
-    (warning,) = reporter.warn.call_args_list
-    assert "eu.env differ in AWS_ACCESS_KEY_ID" in warning.args[0]
+    states = [file.is_initial]
+    file.deploy(OF_HOST, Mock())
+    assert [*states, file.is_initial] == [True, False]
     assert file.read() == OF_HOST
 
 
@@ -50,6 +48,15 @@ def test_an_edited_file_keeps_its_lines_and_is_closed_to_others_before_it_gains_
     file.extend(OF_PERSON, Mock())
     file.path.write_text("# mine\nAWS_ACCESS_KEY_ID=host")
     file.path.chmod(0o644)
-    file.deploy(OF_PERSON | {"AZURE_STORAGE_KEY": "a"}, Mock())
+    file.deploy(OF_HOST | {"AZURE_STORAGE_KEY": "a"}, Mock())
     assert file.path.read_text() == '# mine\nAWS_ACCESS_KEY_ID=host\nAZURE_STORAGE_KEY="a"\n'
     assert file.path.stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("old", ["old", '"old\nold"'])
+def test_a_replaced_or_removed_secret_does_not_stay_in_the_file(file: VariablesFile, old: str) -> None:
+    file.path.parent.mkdir(parents=True)
+    file.path.write_text(f"AWS_ACCESS_KEY_ID={old}\nAZURE_STORAGE_KEY=old\nAWS_REGION=eu\n")
+    file.deploy(OF_HOST | REGION, Mock())
+    assert file.read() == OF_HOST | REGION
+    assert "old" not in file.path.read_text()

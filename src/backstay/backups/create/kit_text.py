@@ -1,12 +1,20 @@
 """The text of a recovery kit, which a person keeps on paper. It must be enough for a successor who knows nothing else."""
 
+import re
+import shlex
 from collections.abc import Iterable
+from contextlib import suppress
 from datetime import datetime
 
 from backstay.blobs.location import USUAL_CREDENTIALS, parse_location
 from backstay.crypto.recovery_kit import RecoveryKit
 from backstay.errors.known_values import Shell
 from backstay.errors.suggest import OWN, suggest
+
+_LOCATION_LINE = re.compile(
+    r"^# (?:To recover: .* --from (?P<quoted>.+) --identity THIS-FILE|The backups are at (?P<plain>.+?))\r?$",
+    re.MULTILINE,
+)
 
 
 def kit_text(kit: RecoveryKit, owner: str, locations: Iterable[str], made: datetime) -> str:
@@ -32,3 +40,18 @@ def recovery_line(location: str, *, has_identity: bool = True) -> str:
         template = "sudo --preserve-env={} backstay recover --from {} --identity THIS-FILE"
         recover = suggest(OWN, template, ",".join(variables), location)
     return f"# To recover: {recover.for_shell(Shell())}"
+
+
+def kit_locations(text: str) -> tuple[str, ...]:
+    """Return the locations in the `recovery_line`s of a kit."""
+    locations = []
+    for found in _LOCATION_LINE.finditer(text):
+        with suppress(ValueError):  # a line that was typed from paper may have lost a quotation mark
+            locations += [found["plain"]] if found["plain"] else shlex.split(found["quoted"])[:1]
+    return tuple(locations)
+
+
+def with_location(text: str, line: str) -> str:
+    """Insert a `recovery_line` after the last one in the kit `text`. Raises `ValueError` if it has none."""
+    *_, last = _LOCATION_LINE.finditer(text)
+    return f"{text[: last.end()]}\n{line}{text[last.end() :]}"

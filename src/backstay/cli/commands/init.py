@@ -22,9 +22,11 @@ from backstay.durable import LocalDisk, write_durable
 from backstay.durable.git_trees import require_outside_git
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.jobs.setup.configured_keys import public_keys, setup_keys
+from backstay.jobs.setup.kit_locations import add_to_kit
 from backstay.jobs.setup.new_repository import identity_text, make_repository, remember_key_files
 from backstay.resolve.key_files import is_lasting
 from backstay.resolve.kits import read_kit_file
+from backstay.resolve.repositories import full_location
 from backstay.resolve.secret_directory import secret_directories
 from backstay.runtime import file_status
 
@@ -126,8 +128,9 @@ def command(
     )
     if not plaintext:
         options = _with_existing_keys(options, call, root_key, has_label=bool(writer))
-    if root_key is not None:
-        options = replace(options, kit=read_kit_file(root_key).keys)
+    given_kit = None if root_key is None else read_kit_file(root_key)
+    if given_kit is not None:
+        options = replace(options, kit=given_kit.keys)
     planned, _ = init.planned_recipients(options, os.urandom)
     _check_key_files({"--new-identity": new_identity, "--recovery-kit": recovery_kit})
     if call.dry_run:
@@ -154,7 +157,8 @@ def command(
         remember_key_files(filter(None, (new_identity, recovery_kit)), made, call.access)
 
     try:
-        made = make_repository(call.location, options, call.access, call.reporting, keep)
+        served = () if given_kit is None else given_kit.locations
+        made = make_repository(call.location, options, call.access, call.reporting, keep, served=served)
     except BaseException:
         for path in filter(None, (new_identity, recovery_kit)):
             if file_status.exists(path):
@@ -164,6 +168,8 @@ def command(
                     "says that there is no repository"
                 )
         raise
+    if given_kit is not None and recovery_kit is None:
+        add_to_kit(given_kit, full_location(call.location, call.access), call.reporting)
     if plaintext:
         call.reporting.warn("backups in this repository are NOT encrypted")
     if recovery_kit is not None:

@@ -1,7 +1,7 @@
 """`backstay recipient replace`: make a new recovery kit and new keys, and take all access from the old ones."""
 
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 import click
@@ -17,10 +17,11 @@ from backstay.cli.output.tables import bullets, pairs
 from backstay.config.search_path import NAME
 from backstay.durable.git_trees import require_outside_git
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import OWN, suggest
+from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.jobs.setup.key_replacement import NewKey, ReplacementPlan, plan_replacement, replace_in_all, settings_with
+from backstay.jobs.setup.kit_locations import add_to_kit
 from backstay.repository.trust.key_replacement import Replaced
-from backstay.resolve.kits import NEW_KEYS, Kits
+from backstay.resolve.kits import NEW_KEYS, Kits, read_kit_file
 from backstay.resolve.secret_directory import prepare_secret_directory, secret_directory
 from backstay.runtime import file_status
 from backstay.text.plural import counted, enumerated
@@ -86,9 +87,27 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
         call.reporting.warn(text)
     warn_of_failures(copies, call.reporting, "may still have the old keys")
     call.note_other_copies()
+    _report_other_repositories(plan, kits, [copies.full_location_of(name) for name in results], directory, call)
     if copies.failures:
         call.reporting.warn(f"keep the old keys and {directory}, and run this command again when that is mended")
     return ExitStatus.OK if is_complete else ExitStatus.WARNINGS
+
+
+def _report_other_repositories(
+    plan: ReplacementPlan, kits: Kits, replaced: Sequence[str], directory: Path, call: RepositoryCall
+) -> None:
+    """Complete the new kit if it serves several configurations, and list the repositories that are still missing from it."""
+    file = next((key.file for key in plan.keys if key.kit is not None), None)
+    if file is None:
+        return
+    for location in replaced:
+        add_to_kit(read_kit_file(file), location, call.reporting)
+    done = read_kit_file(file).locations
+    if others := [location for kit in kits.given for location in kit.locations if location not in done]:
+        call.reporting.note(
+            f"the old kit also lists {enumerated(others)}. To replace the keys there, repeat this command with the "
+            f"configuration of each, and add `{fragment('--keys {}', directory)}`"
+        )
 
 
 def _default_directory(call: RepositoryCall, state: Path) -> Path:

@@ -30,6 +30,7 @@ from backstay.cli import invocation
 from backstay.cli.grammar import Option, SwitchOption
 from backstay.cli.output.reporter import LogFormat, ProgressMode, Reporting
 lazy from backstay.cli.options.option_groups import FLAGS, CommandBody, Family, attach, given_flags
+lazy from backstay.config.directories import files_in
 lazy from backstay.config.search_path import find
 lazy from backstay.durable import unsupported_operations
 lazy from backstay.resolve import forwarding
@@ -184,10 +185,7 @@ def chosen_files(config: str) -> list[Path]:
         return [directory]  # `chosen_file` needs the context of click, which other threads do not have
     if not config or not file_status.is_dir(directory):
         return [chosen_file(config)]
-    found = sorted(path for path in file_status.glob(directory, "*.toml") if file_status.is_file(path))
-    if not found:
-        raise errors.ConfigurationNotFound("the directory has no configuration file (`*.toml`)", where=config)
-    return found
+    return files_in(directory)
 
 
 def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:

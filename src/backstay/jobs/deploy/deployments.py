@@ -1,7 +1,5 @@
 """The `Deployment` of a cluster of backstay.toml, from which `deploy` makes manifests and units."""
 
-from collections.abc import Mapping
-from functools import partial
 from pathlib import Path, PurePosixPath
 
 from backstay import errors
@@ -17,13 +15,8 @@ from backstay.config.model import Cluster, Configuration
 from backstay.config.objectives import promise_of, unkept_changes
 from backstay.config.parser import load
 from backstay.durable.mounts import share_mount_points
-from backstay.resolve import repositories
 from backstay.resolve.repository_names import named_cluster
 from backstay.runtime import machine
-from backstay.runtime.workers import ThreadedWorkers
-lazy from backstay.repository.repository import open_repository
-
-_ANSWER_SECONDS = 20.0
 
 
 def deployment_of(path: Path, cluster: str, *, state: str, metrics: str, default_state: Path) -> Deployment:
@@ -82,21 +75,6 @@ def deployment_from(
         service_namespace=service_namespace(chosen.endpoints),
         tls_files=(str(chosen.cacert or ""), str(chosen.cert or ""), str(chosen.key or "")),
     )
-
-
-def key_services_of(path: Path, cluster: str, environment: Mapping[str, str]) -> tuple[str, ...]:
-    """The types of the key services among the recipients of the cluster's repositories, as far as these answer."""
-    access = repositories.Access.from_arguments((), environment, config=str(path))
-
-    def read_types(location: str) -> list[str]:
-        with repositories.opened_store(location, access) as store:
-            return [recipient.type for recipient in open_repository(store, ()).trust.recipients if recipient.is_service]
-
-    places = named_cluster(load(path), cluster, path).places
-    answers = ThreadedWorkers().work(
-        {name: partial(read_types, place) for name, place in places.items()}, _ANSWER_SECONDS
-    )
-    return tuple(sorted({kind for answer in answers.values() if isinstance(answer, list) for kind in answer}))
 
 
 def host_path(text: str, option: str) -> PurePosixPath:

@@ -1,14 +1,14 @@
 """Saves the variables of the user's shell for the units, in /etc/backstay/backstay-CLUSTER.env.
 
-The file gains the credentials that it lacks, but keeps the saved ones: the shell may have a person's own key, with more rights.
-The one exception is a file that `config init` has written and nobody has edited. People create a repository with their own key, and
-then deploy with that of the host, so the first `deploy` has the last word.
+`config init` and `config add` only add the credentials that the file lacks, because the shell may have an operator's personal key.
+`credential_changes` decides what `deploy` saves. Operators create a repository with their own key and then deploy with the key of
+the host, so a file that `config init` has written and nobody has edited counts as not yet deployed.
 """
 
 import hashlib
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from backstay import errors
@@ -19,7 +19,7 @@ from backstay.durable.git_trees import working_tree_of
 from backstay.durable.state_directory import StateDirectory
 from backstay.host.discovery import systemd_syntax
 from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
-from backstay.resolve.saved_credentials import CREDENTIALS, merge_variables, without_saved_own
+from backstay.resolve.saved_credentials import CREDENTIALS
 from backstay.resolve.secret_directory import prepare_secret_directory
 from backstay.runtime import file_status
 from backstay.runtime.machine import SYSTEM_STATE
@@ -57,51 +57,38 @@ class VariablesFile:
         saved = self.read()
         return saved | additions(saved, given) if file_status.exists(self.path) else dict(given)
 
-    def after_deploying(self, given: Mapping[str, str]) -> dict[str, str]:
-        """The variables that `deploy` would leave."""
-        return merge_variables(given, self.read()) if self._is_initial() else self.after_extending(given)
-
     def extend(self, given: Mapping[str, str], reporter: Reporter) -> None:
         """Save what `config init` or `config add` has used."""
-        is_initial = not file_status.exists(self.path) or self._is_initial()
+        is_initial = not file_status.exists(self.path) or self.is_initial
         self._write(self.after_extending(given), reporter)
         if is_initial and file_status.exists(self.path):
             rewrite(LocalDisk(), self._initial_digest, self._digest(), mode=_MODE)
 
-    def deploy(self, given: Mapping[str, str], reporter: Reporter) -> None:
-        """Save what the shell of `deploy` has, and report what the units do not get."""
-        given = without_saved_own(given, self.read())
-        saved = self.after_deploying(given)
-        self._write(saved, reporter)
+    def deploy(self, variables: Mapping[str, str], reporter: Reporter) -> None:
+        """Save exactly these variables."""
+        self._write(variables, reporter)
         self._initial_digest.unlink(missing_ok=True)
-        if missing := [name for name in given if name not in saved and name not in TEMPORARY]:
-            reporter.warn(
-                f"this shell has variables that {self.path} lacks: {', '.join(missing)}. If the backups need them, add "
-                "them to the file"
-            )
-        if differing := [name for name, text in given.items() if saved.get(name, text) != text]:
-            reporter.warn(
-                f"this shell and {self.path} differ in {', '.join(differing)}. The backups keep using the file: if the shell is "
-                "right, correct the file, and run this command again"
-            )
 
     def _write(self, variables: Mapping[str, str], reporter: Reporter) -> None:
         """A person's lines and comments stay as they are."""
         saved = self.read()
         new = {name: text for name, text in variables.items() if saved.get(name) != text}
-        if not new:
+        removed = [name for name in saved if name not in variables]
+        if not new and not removed:
             return
-        if file_status.exists(self.path) and not self._is_initial():
+        content = environment_file(variables).encode()
+        if file_status.exists(self.path) and not self.is_initial:
             self.path.chmod(_MODE)
-            content = self.path.read_bytes().removesuffix(b"\n") + b"\n" + environment_file(new).encode()
-        else:
-            content = environment_file(variables).encode()
+            edited = _without_lines(self.path.read_bytes(), {*new, *removed}) + environment_file(new).encode()
+            has_long_value = any("\n" in saved.get(name, "") for name in (*new, *removed))
+            if not has_long_value and systemd_syntax.variables(edited) == variables:  # a value may span several lines
+                content = edited
         self.path.parent.mkdir(parents=True, exist_ok=True)
         if not os.path.lexists(self.path) and working_tree_of(self.path) is not None:
             self._link_to_state_directory()
         rewrite(LocalDisk(), self.path.resolve(), content, mode=_MODE)
-        names = ", ".join(name for name, text in new.items() if text)
-        reporter.note(f"saved {names} for the backups in {self.path}, which only root can read")
+        if names := ", ".join(name for name, text in new.items() if text):
+            reporter.note(f"saved {names} for the backups in {self.path}, which only root can read")
         if expiring := [name for name, text in new.items() if text and name.partition(OWN_VARIABLE)[0] in TEMPORARY]:
             reporter.warn(
                 f"{expiring[0]} is temporary, and backups will fail when it expires: replace it with permanent credentials in "
@@ -114,7 +101,9 @@ class VariablesFile:
         prepare_secret_directory(directory, self._state)
         self.path.symlink_to(directory / self.path.name)
 
-    def _is_initial(self) -> bool:
+    @property
+    def is_initial(self) -> bool:
+        """Whether `config init` has written the file, and nobody has deployed or edited it since."""
         try:
             return self._initial_digest.read_bytes() == self._digest()
         except FileNotFoundError:
@@ -140,6 +129,12 @@ def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, s
             wanted.update(storage_variables(scheme, given).keys() - TEMPORARY)
     own = {name: text for name, text in given.items() if OWN_VARIABLE in name}
     return {name: text for name, text in given.items() if name in wanted and not saved.get(name)} | own
+
+
+def _without_lines(content: bytes, names: Collection[str]) -> bytes:
+    """Return `content` without the assignments of these variables, so that no replaced secret stays in the file."""
+    kept = (line for line in content.splitlines() if line.partition(b"=")[0].strip().decode() not in names)
+    return b"".join(line + b"\n" for line in kept)
 
 
 def _check_variables(file: Path) -> None:

@@ -17,7 +17,7 @@ from backstay.crypto.key_slots import AgeIdentity, identity_of
 from backstay.crypto.recovery_kit import new_kit
 from backstay.durable import LocalDisk, write_durable
 from backstay.durable.mounts import require_mounted
-from backstay.errors.findings import Severity
+from backstay.errors.findings import Finding, Severity
 from backstay.findings.repositories import STORE_KEEPS_OBJECTS
 from backstay.repository.repository import open_repository
 from backstay.resolve.repositories import Access, full_location, opened_destination, opened_store, state_of
@@ -104,7 +104,7 @@ def make_repository(
 
     The kit also names the locations in `served`.
     """
-    _make_directory(location, access, reporter)
+    make_directory(location, access, reporter)
     with opened_destination(location, access) as store:
 
         def keep_all(made: Founded) -> None:
@@ -122,17 +122,22 @@ def make_repository(
             services=access.services(location),
             keep=keep_all,
         )
-    for finding in made.findings:
+    report_findings(made.findings, reporter)
+    return made
+
+
+def report_findings(findings: Iterable[Finding], reporter: Reporter) -> None:
+    """Report the results of testing a storage."""
+    for finding in findings:
         if finding.severity is Severity.WARNING:
             reporter.warn(f"{finding.sentence}; {finding.remedy}", code=finding.code)
         else:
             reporter.note(finding.sentence)
-    return made
 
 
 def _prepare_storage(location: str, options: InitOptions, access: Access, reporter: Reporter) -> None:
     """Raise the error that `make_repository` would raise for this storage. Creates nothing but its directory."""
-    _make_directory(location, access, reporter)
+    make_directory(location, access, reporter)
     with opened_destination(location, access) as store:
         init.require_usable(store, options, SystemClock(), random.Random())
 
@@ -143,7 +148,7 @@ def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
     return f"{head}{identity.secret}\n".encode()
 
 
-def _make_directory(location: str, access: Access, reporter: Reporter) -> None:
+def make_directory(location: str, access: Access, reporter: Reporter) -> None:
     """Create the directory `location`, but never its parent: if the parent is missing too, a disk is probably not mounted."""
     parsed = parse_location(location)
     if parsed.scheme == "sftp" and create_sftp_directory(parsed, access.credentials(parsed)):

@@ -7,10 +7,12 @@ from datetime import datetime
 from backstay import errors
 from backstay.crypto.recovery_kit import kits_in
 from backstay.errors.suggest import OWN, advice, suggest
-from backstay.remote.deployment import deploy_host, plan_hosts, read_setup
+from backstay.jobs.deploy.fleet_keys import FleetKeys
+from backstay.remote.deployment import read_setup
 from backstay.remote.hosts import Hosts
 from backstay.remote.recovery import steps
 from backstay.remote.recovery.request import Request
+from backstay.remote.rollout import Rollout
 
 
 def back_up_hosts(hosts: Hosts, names: Sequence[str], request: Request) -> tuple[list[str], list[str]]:
@@ -41,12 +43,15 @@ def start_new_backups(
         setup = next(filter(None, (hosts[name].call(read_setup) for name in survivors_first)), None)
         if setup is None:
             return f"no backups are set up on {names}. Where you have backstay.toml, run `{command}`"
-        kits = [kit.root for text in identities for kit in kits_in(text)]
-        credentials = setup.variables or variables
-        plans = plan_hosts(
-            replace(hosts, connected={name: hosts[name] for name in new}), setup, kits, credentials, is_recovered=True
+        rollout = Rollout(
+            hosts={name: hosts[name] for name in new},
+            setup=replace(setup, variables=setup.variables or variables),
+            keys=FleetKeys(kits=[kit for text in identities for kit in kits_in(text)]),
+            is_recovered=True,
         )
-        started = [deploy_host(hosts[name], plans[name], setup, kits, credentials, now) for name in new]
+        plan = rollout.plan()
+        rollout.test(plan)
+        started = rollout.deploy(plan, now).values()
     except errors.BackstayError as problem:
         return f"backups do not run yet on {names}: {problem}. Where you have backstay.toml, run `{command}`"
     warnings = (

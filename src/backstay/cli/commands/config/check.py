@@ -13,6 +13,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import chosen_file, chosen_files, config_option, switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
+from backstay.config.kubernetes_gaps import kubernetes_gaps
 from backstay.config.model import Configuration
 from backstay.config.objectives import unkept_changes
 from backstay.config.parser import Reading, check_file, text_with_newlines
@@ -47,7 +48,8 @@ def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
     """Read FILE, or the usual configuration, and list every mistake with its line, the expected value, and a suggestion.
 
     If the key file that a repository names as `identity` is on this host, the command checks that it fits the repository.
-    It contacts nothing else. The exit status is 2 if there are mistakes, and 3 if --test-alert could not send its message.
+    It contacts nothing else. It warns if a Kubernetes cluster's backups would omit the control-plane files or the changes between
+    backups. The exit status is 2 if there are mistakes, and 3 if --test-alert could not send its message.
     """
     if file_status.is_dir(Path(file or config)) and (file or config):
         if test_alert:
@@ -82,6 +84,8 @@ def _checked(path: Path, call: Call) -> Reading:
             call.reporting.warn(f"{path}: {cluster.name}: {burst}")
         if unkept := unkept_changes(cluster):
             call.reporting.warn(f"{path}: {cluster.name}: {unkept}")
+        for gap in kubernetes_gaps(cluster):
+            call.reporting.warn(f"{path}: {cluster.name}: {gap}")
     return reading
 
 

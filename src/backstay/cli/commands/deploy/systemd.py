@@ -1,32 +1,40 @@
 """`backstay deploy systemd`: print or write the units that start `backstay run`."""
 
+import os
+import shlex
+import socket
 import sys
-from dataclasses import replace
+from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath
 
 import click
 
 from backstay import errors
-from backstay.backups.agent.alert_references import is_secret
+from backstay.backups.deploy.deployment import Deployment
 from backstay.backups.deploy.installed_options import UnitOptions, installed_options, with_installed
 from backstay.backups.deploy.systemd import systemd_units
 from backstay.backups.deploy.systemd_install import UNITS
 from backstay.cli.commands.deploy.output import deliver, directory_option
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.hosts import hosts_option
-from backstay.cli.options.shared import Format, chosen_file, config_option
+from backstay.cli.options.shared import Format, chosen_file, chosen_files, config_option
+from backstay.config.directories import file_of_cluster
 from backstay.config.parser import load
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import ROUTINE, advice, arguments, suggest
+from backstay.host import systemd as host_systemd
 from backstay.jobs.deploy.alert_files import require_resolved
-from backstay.jobs.deploy.deployments import deployment_of, host_path, key_services_of
+from backstay.jobs.deploy.deployments import deployment_of, host_path
+from backstay.jobs.deploy.targets import Target, require_distinct_endpoints, targets_in
 from backstay.resolve.clusters import host_root
 from backstay.resolve.repository_names import named_cluster
-from backstay.runtime import machine
+from backstay.runtime import file_status, machine
 from backstay.runtime.child_processes import program_of
 lazy from backstay.cli.commands.deploy.systemd_hosts import start_hosts
 lazy from backstay.cli.commands.deploy.systemd_remove import remove_units
-lazy from backstay.cli.commands.deploy.systemd_start import start_units
+lazy from backstay.cli.commands.deploy.systemd_start import GivenKeys, converge
+lazy from backstay.jobs.deploy.installation import InPlace, Setup
+lazy from backstay.remote.rollout import Rollout, ThisMachine
 
 
 @own_command(
@@ -34,6 +42,7 @@ lazy from backstay.cli.commands.deploy.systemd_start import start_units
     sudo backstay deploy systemd --start
     sudo backstay deploy systemd --remove
     backstay deploy systemd --hosts cp1,cp2,cp3 --start
+    backstay deploy systemd --config clusters/ --hosts fra=fra1,ams=ams1 --root-key kit.txt --start
     backstay deploy systemd payments-fra --to units/
     backstay deploy systemd payments-fra --program /usr/bin/backstay --metrics-dir /var/lib/node_exporter
     # on the host that may read backups
@@ -88,7 +97,15 @@ lazy from backstay.cli.commands.deploy.systemd_start import start_units
     type=click.Path(path_type=Path),
     multiple=True,
     metavar="FILE",
-    help="With --hosts: a recovery kit, to admit new hosts. May be repeated. Kits beside backstay.toml are found without it.",
+    help="A recovery kit, to create new repositories and admit new hosts. May be repeated; the first kit creates the "
+    "repositories. Kits beside backstay.toml admit hosts without this option.",
+)
+@click.option(
+    "--recipient",
+    multiple=True,
+    metavar="[LABEL=]AGE1...",
+    help="A public key that can read new repositories; may be repeated. Default: the keys that can read the kit's other "
+    "repositories.",
 )
 @directory_option
 @click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
@@ -106,73 +123,56 @@ def systemd(
     remove: bool,
     host_names: str | None,
     kit_files: tuple[Path, ...],
+    recipient: tuple[str, ...],
     directory: Path | None,
 ) -> ExitStatus:
     """Print a systemd service and timer that back up CLUSTER of backstay.toml. With --start, install and start them.
 
-    The credentials for storages and Vault come from /etc/backstay/backstay-CLUSTER.env, which only root can read. If this
-    file lacks credentials that this shell has, --start adds them. If backstay.toml sets `archive` for the cluster,
-    a second service stores every change.
+    --start makes the host match backstay.toml, or fails without changing anything. With --root-key, it creates new
+    repositories and admits new hosts, but it never recreates a lost repository or readmits a revoked host. A second run changes
+    nothing, and --dry-run shows the difference. The exit status is 3 if the first backup has a warning, or did not reach every
+    repository.
+
+    The credentials for storages and Vault are saved in /etc/backstay/backstay-CLUSTER.env, which only root can read. The first
+    --start takes them from this shell. To replace one later, specify it for its repository, as in AWS_ACCESS_KEY_ID_FOR_FAR.
+    If backstay.toml sets `archive` for the cluster, a second service stores every change.
 
     If `alert` in backstay.toml contains a webhook URL, --start moves it to a file that only root can read.
     If /etc/backstay/backstay.toml does not exist, --start creates it as a link to your configuration, so that every command finds
-    it. With --start, the exit status is 3 if the first backup has a warning, or did not reach every repository.
+    it. If the units exist, --start keeps their --metrics-dir, --state-dir and --identity, unless you or backstay.toml name others.
 
-    If the units exist, --start keeps their --metrics-dir, --state-dir and --identity, unless you or backstay.toml name others.
     With --hosts, each host also gets backstay.toml and its own signing key. The recovery kits stay on this machine.
+    With --start, --config can be a directory of configurations. For several clusters, write each host as CLUSTER=HOST.
     """
     if remove and (start or host_names is not None):
         raise errors.Usage(
             "--remove cannot be combined with --start or --hosts",
             next_step=advice("run `sudo backstay deploy systemd --remove` on each host"),
         )
+    if (kit_files or recipient) and not start and host_names is None:
+        raise errors.Usage("--root-key and --recipient need --start", next_step="add --start")
+    is_directory = bool(config) and file_status.is_dir(Path(config)) and not cluster
     if host_names is not None:
-        file = chosen_file(config)
-        return start_hosts(call, host_names, file, cluster, metrics_dir=metrics_dir, kit_files=kit_files, start=start)
-    if kit_files:
-        raise errors.Usage(
-            "--root-key needs --hosts",
-            next_step=advice("to admit only this host, run `backstay admit REPO --root-key KIT`"),
+        targets = _targets(config, cluster, selects_all=is_directory or "=" in host_names)
+        keys = GivenKeys(kit_files, recipient)
+        return start_hosts(
+            call, host_names, targets, keys, metrics_dir=metrics_dir, start=start, is_directory=is_directory
         )
-    words = (program,) if program else program_of(sys.argv, sys.executable)
-    if program:
-        host_path(program, "--program")
-    config_path = host_path(installed_config, "--installed-config") if installed_config else _here(config)
-    wanted = UnitOptions(tuple(words), str(config_path), state_dir, metrics_dir, identity)
-    if start and not remove:
-        configuration = load(chosen_file(config))
-        name = named_cluster(configuration, cluster, chosen_file(config)).name
-        installed = installed_options(name, directory or host_root(call.environment) / UNITS)
-        wanted = with_installed(wanted, installed, configuration, call.reporting)
-    deployment = deployment_of(
-        chosen_file(config),
-        cluster,
-        state=wanted.state_dir,
-        metrics=wanted.metrics_dir or "",
-        default_state=machine.system_state(),
-    )
-    if remove:
-        remove_units(call, deployment, directory, chosen_file(config).absolute())
-        return ExitStatus.OK
-    if not installed_config:
-        require_resolved(load(chosen_file(config)).receivers)
-    if deployment.unkept_changes:
-        call.reporting.warn(deployment.unkept_changes)
-    key = host_path(wanted.identity, "--identity") if wanted.identity else None
-    units = systemd_units(deployment, words, configuration=config_path, identity=key)
-    if start and not call.dry_run:
-        services = key_services_of(chosen_file(config), cluster, call.environment)
-        deployment = replace(deployment, credentials=(*deployment.credentials, *services))
-        return start_units(call, deployment, units, directory, words, chosen_file(config), Path(config_path))
+    words = (str(host_path(program, "--program")),) if program else tuple(program_of(sys.argv, sys.executable))
+    wanted = UnitOptions(words, installed_config, state_dir, metrics_dir, identity)
     if start:
-        call.reporting.note(
-            "without --dry-run, this command installs the units below, makes the first backup, and starts the timer. Each time "
-            "the timer fires, backstay makes a backup only if one is due; backstay.toml has the times of the backups"
-        )
-        if any(map(is_secret, configuration.receivers)):
-            call.reporting.note(
-                "it also moves the secret in `alert` from backstay.toml to a file that only root can read"
-            )
+        targets = _targets(config, cluster, selects_all=is_directory)
+        require_distinct_endpoints(targets)
+        keys = GivenKeys(kit_files, recipient)
+        progress = call.reporting.watch()
+        host = ThisMachine(call.environment, call.reporting, progress)
+        rollouts = [_local_rollout(call, host, target, wanted, keys, directory) for target in targets]
+        return converge(call, rollouts, keys, progress, is_directory=is_directory)
+    (target,) = _targets(config, cluster, selects_all=False)
+    if remove:
+        remove_units(call, _deployment(target, wanted), directory, target.file.absolute())
+        return ExitStatus.OK
+    units = _units(call, target, wanted)
     if call.output is not Format.TABLE:
         call.show(units, str)
     elif directory is None or call.dry_run:
@@ -184,5 +184,68 @@ def systemd(
     return ExitStatus.OK
 
 
-def _here(config: str) -> PurePosixPath:
-    return PurePosixPath(chosen_file(config).absolute())
+def _targets(config: str, cluster: str, *, selects_all: bool) -> list[Target]:
+    if selects_all and not cluster:
+        return targets_in(chosen_files(config))
+    file = file_of_cluster(config, cluster) or chosen_file(config)
+    return [Target(file, named_cluster(load(file), cluster, file).name)]
+
+
+def _deployment(target: Target, options: UnitOptions) -> Deployment:
+    return deployment_of(
+        target.file,
+        target.cluster,
+        state=options.state_dir,
+        metrics=options.metrics_dir or "",
+        default_state=machine.system_state(),
+    )
+
+
+def _installed_file(target: Target, options: UnitOptions) -> PurePosixPath:
+    return host_path(options.config, "--installed-config") if options.config else PurePosixPath(target.file.absolute())
+
+
+def _units(call: Call, target: Target, options: UnitOptions) -> Mapping[str, str]:
+    deployment = _deployment(target, options)
+    if not options.config:
+        require_resolved(load(target.file).receivers)
+    if deployment.unkept_changes:
+        call.reporting.warn(deployment.unkept_changes)
+    key = host_path(options.identity, "--identity") if options.identity else None
+    return systemd_units(deployment, options.program, configuration=_installed_file(target, options), identity=key)
+
+
+def _local_rollout(
+    call: Call, host: ThisMachine, target: Target, wanted: UnitOptions, keys: GivenKeys, directory: Path | None
+) -> Rollout:
+    """Return the rollout for this machine, which keeps the options of the installed units."""
+    directory = directory or host_root(call.environment) / UNITS
+    file = _installed_file(target, wanted)
+    installed = installed_options(target.cluster, directory)
+    options = with_installed(wanted._replace(config=str(file)), installed, load(target.file), call.reporting)
+    options = options._replace(config=wanted.config)
+    in_place = InPlace(
+        file=target.file,
+        installed_file=Path(file),
+        state=Path(_deployment(target, options).state),
+        unit_directory=directory,
+        units=_units(call, target, options),
+    )
+    if not call.dry_run:
+        _require_systemd([*options.program, "run", "--once", "--cluster", target.cluster, "--config", str(file)])
+    text = target.file.read_bytes().decode("utf-8-sig")
+    return Rollout(
+        hosts={socket.gethostname() or "this host": host},
+        setup=Setup(configuration=text, cluster=target.cluster, variables=call.environment, in_place=in_place),
+        keys=keys.with_kits_beside(target.file, call.environment),
+        config=str(target.file),
+    )
+
+
+def _require_systemd(command: Sequence[str]) -> None:
+    if host_systemd.running_systemd() is None:
+        line = f"* * * * * {shlex.join(command)} --quiet".replace("%", "\\%")  # cron ends a command at `%`
+        whose = " as root" if os.geteuid() == 0 else ""
+        raise errors.HostRefused(
+            "systemd does not run on this host", next_step=f"run `crontab -e`{whose}, and add this line: {line}"
+        )

@@ -1,0 +1,39 @@
+"""A directory of configurations, with one file for each cluster or group of clusters."""
+
+from pathlib import Path
+
+from backstay import errors
+from backstay.config.parser import load
+from backstay.runtime import file_status
+
+
+def files_in(directory: Path) -> list[Path]:
+    """Return the configuration files in `directory`. Raises `ConfigurationNotFound` if there are none."""
+    found = sorted(path for path in file_status.glob(directory, "*.toml") if file_status.is_file(path))
+    if not found:
+        raise errors.ConfigurationNotFound("the directory has no configuration file (`*.toml`)", where=str(directory))
+    return found
+
+
+def file_of_cluster(config: str, cluster: str) -> Path | None:
+    """Return the file that defines `cluster` if `config` is a directory, or None if either is not specified.
+
+    Raises `Usage` unless exactly one file defines it, and the errors of `load`.
+    """
+    if not config or not cluster or not file_status.is_dir(Path(config)):
+        return None
+    clusters = {file: load(file).clusters for file in files_in(Path(config))}
+    matches = [file for file, defined in clusters.items() if cluster in defined]
+    if len(matches) == 1:
+        return matches[0]
+    if matches:
+        raise errors.Usage(
+            f"several configuration files define the cluster {cluster}",
+            where=", ".join(map(str, matches)),
+            next_step="specify one of these files with --config",
+        )
+    raise errors.Usage(
+        f"no configuration in this directory has the cluster {cluster!r}",
+        where=config,
+        next_step=f"specify one of these clusters: {', '.join(name for names in clusters.values() for name in names)}",
+    )

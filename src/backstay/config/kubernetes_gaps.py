@@ -1,0 +1,37 @@
+"""The settings that the configuration of a Kubernetes cluster should have, judged from backstay.toml alone."""
+
+from backstay.backups.companions.paths import LAYOUTS
+from backstay.config.model import Cluster
+
+_LAYOUTS_BY_DIRECTORY = {
+    "/etc/kubernetes/static-pod-resources": "openshift",
+    "/etc/kubernetes": "kubeadm",
+    "/etc/ssl/etcd/ssl": "kubespray",
+    "/var/lib/rancher/k3s": "k3s",
+    "/var/lib/rancher/rke2": "rke2",
+    "/var/lib/k0s": "k0s",
+    "/system/secrets": "",
+}
+"""The directories in which Kubernetes distributions keep etcd's certificates. Talos has no layout."""
+
+
+def kubernetes_gaps(cluster: Cluster) -> list[str]:
+    """Return a warning for each thing that the backups of a Kubernetes cluster would not contain."""
+    files = [file for file in (cluster.cacert, cluster.cert) if file is not None]
+    layouts = [
+        layout
+        for directory, layout in _LAYOUTS_BY_DIRECTORY.items()
+        if any(file.is_relative_to(directory) for file in files)
+    ]
+    if not layouts and LAYOUTS.keys().isdisjoint(cluster.companions):
+        return []
+    gaps = []
+    if not cluster.companions and not cluster.keys_elsewhere:
+        setting = f'`companions = ["{layouts[0]}"]`' if layouts[0] in LAYOUTS else "their paths to `companions`"
+        gaps.append(
+            "the backups do not include the control-plane files, which a recovery on a new machine needs; add "
+            f"{setting}, or `keys_elsewhere = true` if you keep them elsewhere"
+        )
+    if cluster.keep_changes is None and cluster.tier.archive is None:
+        gaps.append('the changes between two backups are not saved; add `keep_changes = "7d"`')
+    return gaps

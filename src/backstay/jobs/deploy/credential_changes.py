@@ -1,0 +1,200 @@
+"""Decides which variables `deploy` saves for the units of a host. All functions are pure.
+
+A shell may contain an operator's personal key, which has more rights than a host should get. A general variable such as
+AWS_ACCESS_KEY_ID therefore never replaces a working credential, but a repository's own variable (NAME_FOR_REPO) does.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.deploy.environment import TEMPORARY, storage_variables
+from backstay.jobs.deploy.unit_variables import additions
+from backstay.resolve.saved_credentials import (
+    CREDENTIALS,
+    for_storage,
+    merge_variables,
+    own_variable,
+    own_variables,
+)
+from backstay.resolve.storage_credentials import general_variables, has_login
+from backstay.runtime.variables import OWN_VARIABLE
+
+_PROVIDERS = {"aws-kms": "s3"}
+"""The key services that use the credentials of a storage provider."""
+
+
+class Storage(NamedTuple):
+    """A repository of the cluster. `is_locked_out` is set if the host has never used its location and cannot open it."""
+
+    name: str
+    scheme: str
+    is_locked_out: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CredentialRequest:
+    """The inputs of `plan_credentials`."""
+
+    saved: Mapping[str, str] = field(repr=False)
+    given: Mapping[str, str] = field(repr=False)
+    fallback: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """The variables that `config init` or `copy --switch` has saved on the administrator's machine. They may be outdated."""
+    storages: Sequence[Storage]
+    configured: Collection[str]
+    """The names of all repositories in backstay.toml, including those of other clusters."""
+    key_services: Collection[str] = ()
+    dropped_schemes: Collection[str] = ()
+    """The schemes of the repositories that the host has used, but backstay.toml no longer names."""
+    is_first: bool = False
+
+
+class CredentialPlan(NamedTuple):
+    """The new content of the file, the given variables that contradict it, and those that the units do not get."""
+
+    variables: dict[str, str]
+    conflicts: tuple[str, ...] = ()
+    ignored: tuple[str, ...] = ()
+
+
+def of_repositories(variables: Mapping[str, str], names: Collection[str]) -> dict[str, str]:
+    """Return `variables` without the own variables of repositories other than `names`."""
+    suffixes = tuple(own_variable("", name) for name in names)
+    return {name: text for name, text in variables.items() if not _is_own(name) or name.endswith(suffixes)}
+
+
+def plan_credentials(request: CredentialRequest) -> CredentialPlan:
+    """Decide what the file of the units contains after `deploy`."""
+    names = [storage.name for storage in request.storages]
+    given = of_repositories(request.given, names)
+    saved = _without_dropped(request)
+    if request.is_first:
+        given = of_repositories(merge_variables(given, request.fallback), names)
+    variables = dict(saved)
+    for storage in request.storages:
+        variables = _with_own(variables, storage, own_variables(given, storage.name))
+    general = {name: text for name, text in given.items() if not _is_own(name)}
+    conflicts: list[str] = []
+    for scheme in CREDENTIALS:
+        offered = general_variables(scheme, general)
+        if not request.is_first:
+            variables = _with_locked_out(variables, scheme, offered, request)
+        if not has_login(scheme, offered) or _login(scheme, offered) == _login(scheme, variables):
+            continue
+        if _is_irrelevant(scheme, offered, variables, given, request):
+            general = _without(general, offered)
+        elif not request.is_first and (has_login(scheme, variables) or not _serves_keys(scheme, request)):
+            conflicts += [name for name in CREDENTIALS[scheme] if offered.get(name) != variables.get(name)]
+            general = _without(general, offered)
+    if request.is_first:
+        return CredentialPlan(merge_variables(general, variables))
+    variables |= additions(variables, general)
+    conflicts += [name for name, text in general.items() if variables.get(name, text) != text]
+    ignored = [name for name in general if name not in variables and name not in TEMPORARY]
+    return CredentialPlan(variables, tuple(conflicts), tuple(ignored))
+
+
+def changed_storages(storages: Sequence[Storage], old: Mapping[str, str], new: Mapping[str, str]) -> list[str]:
+    """Return the names of the repositories that get other credentials or settings."""
+
+    def used(variables: Mapping[str, str], storage: Storage) -> dict[str, str]:
+        return general_variables(storage.scheme, for_storage(variables, storage.name))
+
+    return [storage.name for storage in storages if used(old, storage) != used(new, storage)]
+
+
+def conflict_error(conflicts: Sequence[str], storages: Sequence[Storage], file: Path) -> errors.BackstayError:
+    """Return the error for general variables that differ from the saved ones."""
+    own = [
+        own_variable(name, storage.name)
+        for name in conflicts
+        for storage in storages
+        if storage_variables(storage.scheme, {name: ""})
+    ]
+    step = f"to replace the value of a repository, specify it as {own[0]}, and so on" if own else "edit the file"
+    return errors.Usage(
+        f"this shell and the saved credentials differ in {', '.join(conflicts)}",
+        where=str(file),
+        why="`deploy` does not replace them with a general variable, which may be a personal key with more rights",
+        next_step=f"{step}. To keep the saved values, unset the variables",
+    )
+
+
+def _without_dropped(request: CredentialRequest) -> dict[str, str]:
+    """Return the saved variables without the credentials of repositories that backstay.toml no longer names."""
+    variables = of_repositories(request.saved, request.configured)
+    for scheme in request.dropped_schemes:
+        if all(storage.scheme != scheme for storage in request.storages) and not _serves_keys(scheme, request):
+            variables = _without(variables, _login_names(scheme))
+    return variables
+
+
+def _with_own(variables: Mapping[str, str], storage: Storage, own: Mapping[str, str]) -> dict[str, str]:
+    """Add the `own` variables of a repository. A new credential replaces all parts of the old one."""
+    if has_login(storage.scheme, own):
+        old = [own_variable(name, storage.name) for name in _login_names(storage.scheme)]
+        variables = _without(variables, [name for name in old if variables.get(name)])
+    return {**variables, **{own_variable(name, storage.name): text for name, text in own.items()}}
+
+
+def _with_locked_out(
+    variables: dict[str, str], scheme: str, offered: Mapping[str, str], request: CredentialRequest
+) -> dict[str, str]:
+    """Give the `offered` general credential to the repositories that the saved one does not open, and to no others."""
+    storages = [storage for storage in request.storages if storage.scheme == scheme]
+    locked_out = [
+        storage
+        for storage in storages
+        if storage.is_locked_out and not has_login(scheme, own_variables(request.given, storage.name))
+    ]
+    is_shared = locked_out != storages or _serves_keys(scheme, request)
+    has_own = any(own_variables(variables, storage.name) for storage in storages)
+    if locked_out and has_login(scheme, offered) and not is_shared and not has_own:
+        return {**_without(variables, general_variables(scheme, variables)), **offered}
+    for storage in locked_out:
+        fallback = general_variables(scheme, for_storage(request.fallback, storage.name))
+        new = offered if has_login(scheme, offered) else fallback
+        if has_login(scheme, new):
+            old = general_variables(scheme, for_storage(variables, storage.name))
+            hidden = dict.fromkeys(old, "")  # such as the region of the former provider
+            variables = _with_own(variables, storage, {**hidden, **new})
+    return variables
+
+
+def _is_irrelevant(
+    scheme: str,
+    offered: Mapping[str, str],
+    variables: Mapping[str, str],
+    given: Mapping[str, str],
+    request: CredentialRequest,
+) -> bool:
+    """Check whether a general credential is already saved for a repository, or each repository was given its own."""
+    names = [storage.name for storage in request.storages if storage.scheme == scheme]
+    has_own = [has_login(scheme, own_variables(given, name)) for name in names]
+    if all(has_own) and not _serves_keys(scheme, request):
+        return True
+    if request.is_first and not has_login(scheme, variables):
+        return False
+    return any(_login(scheme, own_variables(variables, name)) == _login(scheme, offered) for name in names)
+
+
+def _serves_keys(scheme: str, request: CredentialRequest) -> bool:
+    return any(_PROVIDERS.get(service, service) == scheme for service in request.key_services)
+
+
+def _login(scheme: str, variables: Mapping[str, str]) -> list[str]:
+    return [variables.get(name, "") for name in CREDENTIALS[scheme]]
+
+
+def _login_names(scheme: str) -> list[str]:
+    return [*CREDENTIALS.get(scheme, ()), *storage_variables(scheme, dict.fromkeys(TEMPORARY, ""))]
+
+
+def _is_own(name: str) -> bool:
+    return OWN_VARIABLE in name and any(storage_variables(scheme, {name: ""}) for scheme in CREDENTIALS)
+
+
+def _without(variables: Mapping[str, str], names: Collection[str]) -> dict[str, str]:
+    return {name: text for name, text in variables.items() if name not in names}

@@ -1,0 +1,110 @@
+"""The keys with which `deploy` admits hosts and creates repositories, on the administrator's machine.
+
+A new repository gets the readers of the repositories that the same recovery kit has signed. They are read from the current trust
+documents, because a list in the kit or on this machine could still contain a key that has been removed since.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from backstay import errors
+from backstay.blobs.location import parse_location
+from backstay.blobs.wrappers.retry import RetryPolicy
+from backstay.crypto.recovery_kit import RecoveryKit
+from backstay.errors.suggest import OWN, advice, suggest
+from backstay.jobs.deploy.repository_changes import common_recipients
+from backstay.jobs.deploy.signed_documents import recipients_with_kit, verified
+from backstay.repository.repository import Repository, open_repository, require_recipients
+from backstay.repository.trust.documents import TrustedRecipient
+from backstay.resolve.repositories import Access, opened_store
+from backstay.resolve.saved_credentials import for_storage
+from backstay.runtime.workers import ThreadedWorkers
+
+_ANSWER_SECONDS = 20.0
+_FEW_RETRIES = RetryPolicy(attempts=2, total_seconds=10)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FleetKeys:
+    """The recovery kits at hand. Only the first one that the user has specified, `founder`, creates repositories."""
+
+    kits: Sequence[RecoveryKit] = field(repr=False)
+    founder: RecoveryKit | None = field(default=None, repr=False)
+    served: Sequence[str] = ()
+    """The locations that the text of `founder` lists."""
+    recipients: Sequence[TrustedRecipient] = ()
+    """The readers that the user has specified for new repositories."""
+    access: Access | None = None
+
+    def kit_for(self, name: str, roots: Sequence[str]) -> RecoveryKit:
+        """Return the kit that can admit a host to the repository `name`. Raises `SigningKeyInvalid`."""
+        for kit in self.kits:
+            if kit.root.public in roots:
+                return kit
+        raise errors.SigningKeyInvalid(
+            f"a new host needs the recovery kit of the repository {name}",
+            next_step="specify the kit with --root-key FILE; it stays on this machine",
+        )
+
+    def kit_to_create(self, name: str, location: str, config: str) -> RecoveryKit:
+        """Return the kit for the new repository `name`. Raises `RepositoryMissing` if none was specified."""
+        if self.founder is not None:
+            return self.founder
+        first = "backstay init {} --config {} --new-identity ~/operator.key --recovery-kit ~/recovery-kit.txt"
+        raise errors.RepositoryMissing(
+            f"the repository {name} does not exist, and creating it requires a recovery kit",
+            where=location,
+            next_step=advice(
+                "if it is on a share, check that the share is mounted. To create it with an existing kit, add --root-key FILE. "
+                "If you do not have a kit yet, run `{}` first",
+                suggest(OWN, first, name, config),
+            ),
+        )
+
+    def readers(
+        self, kit: RecoveryKit, documents: Iterable[Mapping[str, bytes]], places: Mapping[str, str]
+    ) -> tuple[TrustedRecipient, ...]:
+        """Return the recipients for a new repository of a cluster. Raises `RecipientsTooFew`.
+
+        `documents` belong to the cluster's existing repositories, and `places` has the locations of all its repositories.
+        """
+        readers = tuple(self.recipients)
+        if not readers:
+            models = []
+            for one in documents:
+                with verified(one) as repository:
+                    models += _recipients_if_signed(repository, kit)
+            readers = common_recipients(models or self._served_models(kit, places))
+        if not readers:
+            raise errors.RecipientsTooFew(
+                "a new repository needs a key for daily use besides the recovery kit, but none was found",
+                why="no readable repository of this kit has one that all the others share",
+                next_step="add --recipient operator=age1..., with the public key from the second line of operator.key",
+            )
+        recipients = recipients_with_kit(readers, kit)
+        require_recipients(recipients)
+        return recipients
+
+    def _served_models(self, kit: RecoveryKit, places: Mapping[str, str]) -> list[Sequence[TrustedRecipient]]:
+        jobs = {location: partial(self._read_model, location, kit, places) for location in self.served}
+        answers = ThreadedWorkers().work(jobs, _ANSWER_SECONDS).values()
+        return [model for answer in answers if isinstance(answer, list) for model in answer]
+
+    def _read_model(
+        self, location: str, kit: RecoveryKit, places: Mapping[str, str]
+    ) -> list[Sequence[TrustedRecipient]]:
+        """Read a repository from this machine, with the credentials of a configured repository in the same bucket."""
+        if self.access is None:
+            return []
+        where = parse_location(location)
+        nearby = (name for name, place in places.items() if replace(parse_location(place), path=where.path) == where)
+        access = replace(self.access, environment=for_storage(self.access.environment, next(nearby, "")))
+        with opened_store(where, access, _FEW_RETRIES, read_only=True) as store:
+            return _recipients_if_signed(open_repository(store, ()), kit)
+
+
+def _recipients_if_signed(repository: Repository, kit: RecoveryKit) -> list[Sequence[TrustedRecipient]]:
+    """Ignore a repository of another kit, because anyone who controls a storage could have put it there."""
+    is_model = repository.is_sealed and kit.root.public in repository.roots and repository.is_signed_by(kit.root.public)
+    return [repository.trust.recipients] if is_model else []

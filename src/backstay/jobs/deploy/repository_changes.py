@@ -1,0 +1,132 @@
+"""Decides which repositories `deploy` creates, who can read them, and which hosts it admits. All functions are pure."""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from backstay import errors
+from backstay.backups.create.init import is_of_kit
+from backstay.errors.suggest import OWN, advice, suggest
+from backstay.repository.trust.documents import TrustedRecipient
+
+
+class Presence(StrEnum):
+    """What a host finds at the location of a repository."""
+
+    FOUND = "found"
+    EMPTY = "empty"
+    UNREACHABLE = "unreachable"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RepositoryFacts:
+    """What one host knows about one repository of backstay.toml."""
+
+    location: str
+    presence: Presence
+    remembered_at: str = ""
+    """The location at which the host has used a repository with this name; empty if it never has."""
+    loss_advice: str = ""
+    """How to rebuild the repository, if it is missing although the host has stored backups in it."""
+    roots: tuple[str, ...] = ()
+    is_admitted: bool = False
+    has_revoked_key: bool = False
+    writers: tuple[tuple[str, bool], ...] = ()
+    """The label of each writer and whether it is revoked, oldest first."""
+    key_services: tuple[str, ...] = ()
+    documents: Mapping[str, bytes] = field(default_factory=dict, repr=False)
+    """The description and the trust documents."""
+
+
+def is_to_be_created(name: str, facts: Mapping[str, RepositoryFacts]) -> bool:
+    """Check whether the repository `name` is new, given the `facts` of each host.
+
+    Raises `RepositoryMissing` if it is lost, has moved without its backups, or is visible to only some hosts.
+    """
+    empty = {host: one for host, one in facts.items() if one.presence is Presence.EMPTY}
+    if not empty:
+        return False
+    if len(empty) < len(facts):
+        host = next(iter(empty))
+        raise not_shared(name, host, empty[host].location)
+    remembering = [host for host, one in empty.items() if one.remembered_at]
+    if not remembering:
+        return True
+    host = max(remembering, key=lambda host: bool(empty[host].loss_advice))
+    raise _lost(name, host, empty[host])
+
+
+def not_shared(name: str, host: str, location: str) -> errors.BackstayError:
+    """Return the error for a host that sees another storage at `location` than the other hosts."""
+    return errors.RepositoryMissing(
+        f"{host} does not find the repository {name} where the other hosts do",
+        where=location,
+        next_step="all hosts need the same repositories: mount the share at the same path, or use a bucket",
+    )
+
+
+def _lost(name: str, host: str, facts: RepositoryFacts) -> errors.BackstayError:
+    if facts.remembered_at != facts.location:
+        return errors.RepositoryMissing(
+            f"the location of {name} has changed, but the new location has no repository",
+            where=facts.location,
+            why=f"{host} uses `{facts.remembered_at}`, and a new repository would leave those backups behind",
+            next_step=advice(
+                "restore the old location in backstay.toml, and move the backups with `{}`. To start without them, give the "
+                "repository a new name",
+                suggest(OWN, "backstay copy {} {} --switch", name, facts.location),
+            ),
+        )
+    usual = advice(
+        "if the repository is on a share, mount it. If it has been destroyed, create an empty one: `{}`, where KIT is the "
+        "recovery kit",
+        suggest(OWN, "backstay init {} --root-key KIT --identity operator.key", name),
+    )
+    return errors.RepositoryMissing(
+        f"the repository {name} no longer exists at its location",
+        where=facts.location,
+        why=f"{host} has used it, so `deploy` does not replace it with an empty one",
+        next_step=advice("on {}, {}", host, facts.loss_advice or usual),
+    )
+
+
+def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *, is_recovered: bool = False) -> bool:
+    """Check whether `host` must be admitted to the repository `name`. Raises `HostRefused` if it has been revoked.
+
+    A host without a key is recognised by its `label`, because an attacker could delete the revoked key. A recovery admits its new
+    machines even under the name of a revoked one.
+    """
+    if facts.is_admitted or facts.presence is Presence.UNREACHABLE:
+        return False
+    if facts.has_revoked_key or (not is_recovered and _is_revoked(label, facts.writers)):
+        command = suggest(OWN, "sudo backstay admit {} --root-key -", facts.location)
+        raise errors.HostRefused(
+            f"{host} has been revoked in the repository {name}, and `deploy` does not readmit it",
+            next_step=advice(
+                "remove the host from your list of hosts. If it is trustworthy again, run `{}` there, and paste the recovery kit",
+                command,
+            ),
+        )
+    return True
+
+
+def _is_revoked(label: str, writers: Sequence[tuple[str, bool]]) -> bool:
+    """Check the newest writer with this label. A replaced host has the label of its predecessor with a number."""
+    if all(name != label for name, _ in writers):
+        return False
+    same_host = re.compile(rf"{re.escape(label)}(-[0-9]+)?")
+    return [is_revoked for name, is_revoked in writers if same_host.fullmatch(name)][-1]
+
+
+def common_recipients(models: Sequence[Sequence[TrustedRecipient]]) -> tuple[TrustedRecipient, ...]:
+    """Return the recipients that can read all `models`, except for recovery kits.
+
+    A key that opens only some repositories of a fleet is not meant to open a new one.
+    """
+    readers = [{recipient.public for recipient in model} for model in models]
+    return tuple(
+        recipient
+        for recipient in (models[0] if models else ())
+        if not is_of_kit(recipient) and all(recipient.public in keys for keys in readers)
+    )

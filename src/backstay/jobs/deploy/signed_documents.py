@@ -1,0 +1,61 @@
+"""Signs documents for the hosts with the recovery kit, on the administrator's machine, so that the kit never leaves it."""
+
+import os
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from datetime import datetime
+from pathlib import Path
+
+from backstay.backups.create.init import InitOptions, planned_recipients
+from backstay.backups.create.signing_keys import new_writer
+from backstay.blobs.local import LocalStore
+from backstay.crypto.recovery_kit import RecoveryKit
+from backstay.crypto.signatures import SigningKey
+from backstay.repository import object_names
+from backstay.repository.description import Encryption
+from backstay.repository.repository import Founding, Repository, create, open_repository
+from backstay.repository.trust.documents import TrustedRecipient
+from backstay.repository.trust.update import put_trust
+
+
+@contextmanager
+def verified(documents: Mapping[str, bytes]) -> Iterator[Repository]:
+    """Yield a temporary repository with these documents of a host. Raises the errors of `open_repository`."""
+    with _temporary_store() as store:
+        for name, content in documents.items():
+            store.put(name, content)
+        yield open_repository(store, ())
+
+
+def sign_admission(
+    documents: Mapping[str, bytes], key: str, label: str, root: SigningKey, now: datetime
+) -> tuple[int, bytes]:
+    """Return the next trust document and its number. It is built from verified documents, so a host can add only its own key."""
+    with verified(documents) as repository:
+        writer = new_writer(repository, key, label, may_number=True, is_maintainer=False)
+        number = put_trust(repository, root, now=now, writers=(*repository.trust.writers, writer)).number
+        return number, open_repository(repository.store, ()).root_documents[object_names.trust(number)]
+
+
+def recipients_with_kit(readers: Sequence[TrustedRecipient], kit: RecoveryKit) -> tuple[TrustedRecipient, ...]:
+    """Return the recipients of a new repository. A kit without an identity relies on an offline key among `readers`."""
+    if not kit.identities:
+        return tuple(readers)
+    recipients, _ = planned_recipients(InitOptions("deploy", inherited=tuple(readers), kit=kit), os.urandom)
+    return tuple(recipients)
+
+
+def sign_repository(recipients: Sequence[TrustedRecipient], kit: RecoveryKit, now: datetime) -> Mapping[str, bytes]:
+    """Return the documents of a new encrypted repository, which does not trust any host yet."""
+    founding = Founding(
+        Encryption.SEALED, tuple(recipients), (), kit.root, single_writer=False, has_replaced_root=kit.is_replacement
+    )
+    with _temporary_store() as store:
+        return create(store, founding, now=now, entropy=os.urandom).root_documents
+
+
+@contextmanager
+def _temporary_store() -> Iterator[LocalStore]:
+    with tempfile.TemporaryDirectory() as directory:
+        yield LocalStore(Path(directory))

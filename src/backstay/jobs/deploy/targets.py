@@ -1,0 +1,65 @@
+"""The clusters that one `deploy systemd` sets up, and the hosts of each."""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.config.parser import load
+
+
+class Target(NamedTuple):
+    """A cluster and its configuration file."""
+
+    file: Path
+    cluster: str
+
+
+def targets_in(files: Sequence[Path]) -> list[Target]:
+    """Return all clusters of these configurations. Raises `Usage` if two have the same name, and the errors of `load`."""
+    found: dict[str, Target] = {}
+    for file in files:
+        for cluster in load(file).clusters:
+            if cluster in found:
+                raise errors.Usage(
+                    f"two configuration files define the cluster {cluster}",
+                    where=f"{found[cluster].file}, {file}",
+                    next_step="rename one of the clusters, or specify one file with --config",
+                )
+            found[cluster] = Target(file, cluster)
+    return list(found.values())
+
+
+def require_distinct_endpoints(targets: Sequence[Target]) -> None:
+    """Raise `Usage` if one host would back up the same etcd under several names, as with a fleet that uses 127.0.0.1."""
+    owners: dict[str, str] = {}
+    for target in targets:
+        for endpoint in load(target.file).clusters[target.cluster].endpoints:
+            if owners.setdefault(endpoint, target.cluster) != target.cluster:
+                raise errors.Usage(
+                    f"this host would back up {endpoint} as both {owners[endpoint]} and {target.cluster}",
+                    next_step="add the name of this host's cluster to the command, or specify each cluster's hosts with --hosts",
+                )
+
+
+def assign_hosts(entries: Sequence[str], targets: Sequence[Target]) -> dict[Target, list[str]]:
+    """Return the hosts of each cluster that has any. An entry is CLUSTER=HOST, or HOST if there is only one cluster."""
+    by_name = {target.cluster: target for target in targets}
+    assigned: dict[Target, list[str]] = {}
+    files: dict[str, Path] = {}
+    for entry in entries:
+        cluster, _, host = entry.rpartition("=")
+        target = targets[0] if not cluster and len(targets) == 1 else by_name.get(cluster)
+        if target is None or not host:
+            raise errors.Usage(
+                f"`{entry}` in --hosts does not specify a host and one of the clusters",
+                why=f"the clusters are: {', '.join(by_name) or 'none'}",
+                next_step="add the name of one cluster to the command, or write each host as CLUSTER=HOST",
+            )
+        if files.setdefault(host, target.file) != target.file or host in assigned.get(target, ()):
+            raise errors.Usage(
+                f"--hosts specifies {host} twice, but a host has only one backstay.toml",
+                next_step="specify the host once, or put its clusters into the same file",
+            )
+        assigned.setdefault(target, []).append(host)
+    return assigned
