@@ -36,6 +36,7 @@ LOCKS: dict[str, tuple[str, tuple[str, ...]]] = {
         ("--group=pyproject.toml:foreign-clients",),
     ),
     "patroni.lock": (" Patroni, for tests: in an environment of its own.", ("--group=pyproject.toml:patroni",)),
+    "ansible.lock": (" ansible-core, for tests: in an environment of its own.", ("--group=pyproject.toml:ansible",)),
 }
 
 
