@@ -20,7 +20,7 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points import writer
 from backstay.repository.points.source import NEWEST, PUT, Classification
 from backstay.runtime.clock import SystemClock
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import Cluster, SampleRepository
 from tests.support.harness.native_twins import without_extension

@@ -17,7 +17,7 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import new_epoch, open_repository
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.maintained_repository import MaintainedRepository
 from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history

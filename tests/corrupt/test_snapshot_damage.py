@@ -11,7 +11,8 @@ from backstay.errors.findings import Severity, worst
 from backstay.formats.bbolt import open_database
 from backstay.snapshot.inspect import Trailer, inspect_database
 from backstay.snapshot.opened import open_file
-from backstay.snapshot.verify import Level, judge, reached, verify
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import judge, reached, verify
 from tests.corrupt import unseen_bytes
 from tests.corrupt.small_snapshot import PAGE, content, with_trailer
 

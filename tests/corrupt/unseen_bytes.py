@@ -16,7 +16,8 @@ from backstay.errors import FormatError
 from backstay.errors.findings import Finding
 from backstay.formats.bbolt import open_database
 from backstay.snapshot.inspect import Trailer, inspect_database
-from backstay.snapshot.verify import Level, judge
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import judge
 from tests.corrupt.small_snapshot import content, map_of
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "what-verify-cannot-see.md"

@@ -19,7 +19,7 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.writer_state import decode_memory
 from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.crash.backup_then_die import beginning
 from tests.support.backups.sample_repository import Cluster, SampleRepository, small_history

@@ -5,7 +5,8 @@ import sys
 from pathlib import Path
 
 from backstay.snapshot.opened import open_file
-from backstay.snapshot.verify import Level, verify
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import verify
 from tests.support.backups.snapshot_saves import content_of, save_content
 from tests.support.faults.faulty_disk import DEAD, CountingDisk
 

@@ -11,7 +11,7 @@ from backstay.blobs.local import LocalStore
 from backstay.errors import BackstayError
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import open_repository
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import Cluster, SampleRepository
 from tests.support.faults.power_loss import RecordedDisk, images

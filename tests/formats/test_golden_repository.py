@@ -17,7 +17,7 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.points.writer_state import decode_memory
 from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import entropy_of
 

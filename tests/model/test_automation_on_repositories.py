@@ -19,7 +19,7 @@ from backstay.policy.retention.periods import Period
 from backstay.policy.tiers import Tier
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.verification_results import read_facts
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.days import DAY, PLACES
 from tests.support.backups.sample_repository import entropy_of

@@ -20,7 +20,7 @@ from backstay.errors import BackstayError
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.repository import open_repository
 from backstay.runtime.clock import SystemClock
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.maintained_repository import MaintainedRepository
 from tests.support.backups.sample_repository import SampleRepository, small_history

@@ -40,11 +40,11 @@ from backstay.blobs.interface import (
     pieces,
     sorted_by_name,
 )
-from backstay.durable import Disk, Held, LocalDisk, hold_file, remove_leftovers
-from backstay.durable.os_errors import RoomRefusedError
 from backstay.runtime import file_status
 lazy from backstay.blobs.hints import missing_directory
+lazy from backstay.durable import Disk, Held, LocalDisk, hold_file, remove_leftovers
 lazy from backstay.durable.hints import step_for
+lazy from backstay.durable.os_errors import RoomRefusedError
 lazy from backstay.durable.pacing import freed_in_steps
 lazy from backstay.durable.room import NOTE_BYTES, grant_room
 lazy from backstay.runtime.out_of_memory import is_out_of_memory, memory_error

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from itertools import islice
 lazy import difflib
 
-from backstay.telemetry.redaction import without_credentials
+lazy from backstay.telemetry.redaction import without_credentials
 
 PAGE = "docs/reference/configuration.md"
 MOST_LISTED = 12

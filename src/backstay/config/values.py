@@ -11,11 +11,9 @@ from datetime import tzinfo
 from enum import Enum
 from pathlib import Path
 
-from backstay.config.settings import accepts
 from backstay.errors import BackstayError
 from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.retention.periods import Period
-from backstay.policy.retention.policy import Rule
 from backstay.policy.tiers import BUILT_IN
 from backstay.text.cron import interval_of
 from backstay.text.durations import InvalidLength
@@ -24,8 +22,10 @@ lazy from backstay.backups.companions.paths import LAYOUTS
 lazy from backstay.blobs.endpoint import is_plain_http, switch
 lazy from backstay.blobs.location import SCHEMES, parse_location
 lazy from backstay.config.problems import Wrong, Wrongs, nearest, one_of, shown
+lazy from backstay.config.settings import accepts
 lazy from backstay.crypto.recipients import read_recipients
 lazy from backstay.etcd.connection_options import Endpoint, meant_endpoint
+lazy from backstay.policy.retention.policy import Rule
 lazy from backstay.telemetry.redaction import redact
 lazy from backstay.text.file_references import referenced_file
 lazy from backstay.text.time_zones import read_zone

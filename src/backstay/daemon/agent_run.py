@@ -30,7 +30,6 @@ from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
 from backstay.backups.agent.turns import Turns
 from backstay.backups.archive.status_files import read_reports
 from backstay.backups.assessment.checks import has_better_files, lacks_manifest
-from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
 from backstay.backups.deletions.look import DeletionWatch
 from backstay.config.model import Configuration
 from backstay.daemon.alerts import Alerts, archive_alarm
@@ -50,15 +49,16 @@ from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.login import configured_connection
 from backstay.runtime.workers import ThreadedWorkers, outcome
-from backstay.snapshot.save.majority import with_majority_first
 from backstay.telemetry import Reporter, SilentReporter
 lazy from backstay.backups.agent.restore_test import restore_as_test
 lazy from backstay.backups.agent.stalled_archives import stalled_archives
+lazy from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
 lazy from backstay.backups.restore.restore import RestoredPoint
 lazy from backstay.daemon.archive_threads import Archives
 lazy from backstay.daemon.etcd_watch import EtcdWatch
 lazy from backstay.jobs.backup.running_history import has_other_history
 lazy from backstay.resolve.manual_etcd import configuration_in_use, remember_start
+lazy from backstay.snapshot.preferred_members import with_majority_first
 
 _RESTART_TAKES = timedelta(minutes=5)
 _BETWEEN_RETESTS = timedelta(hours=1)

@@ -24,8 +24,6 @@ from backstay.backups.agent.repository_destination import Tools
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.archive.status_files import ArchiveReport
 from backstay.backups.deploy.deployment import metrics_name
-from backstay.backups.restore.restore import RestoredPoint
-from backstay.backups.restore.verify import Drill
 from backstay.config.model import Cluster, Configuration
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
@@ -46,6 +44,8 @@ from backstay.telemetry import Reporter
 lazy from backstay.backups.agent.metrics_export import push, update_textfile, write_textfile
 lazy from backstay.backups.restore.drill import DrillReport
 lazy from backstay.backups.restore.drill_backup import drill_point
+lazy from backstay.backups.restore.restore import RestoredPoint
+lazy from backstay.backups.restore.verify import Drill
 lazy from backstay.daemon.failed_unit import UnitResult, explain_failure
 lazy from backstay.host import LocalHost
 lazy from backstay.resolve.etcd_program import etcd_for_drills

@@ -9,9 +9,7 @@ from datetime import datetime
 from backstay.backups.agent.alert_receivers import Receiver
 from backstay.backups.agent.extra_backup import ExtraBackups
 from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
-from backstay.backups.deletions.log import Deletion, as_time
 from backstay.backups.deletions.look import DeletionWatch
-from backstay.backups.deletions.summary import ListedDeletion, notice_text
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.errors.known_values import typed_in
@@ -22,6 +20,8 @@ from backstay.resolve.repositories import Access
 from backstay.text.plural import counted
 lazy from backstay.backups.agent.alert_formats import Message
 lazy from backstay.backups.deletions.last_states import records_of, with_last_states
+lazy from backstay.backups.deletions.log import Deletion, as_time
+lazy from backstay.backups.deletions.summary import ListedDeletion, notice_text
 lazy from backstay.history.events import find_events
 
 

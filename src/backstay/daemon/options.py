@@ -4,12 +4,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.errors import ExitStatus
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.repositories import Access
+lazy from backstay.backups.agent.maintainer import MaintenanceReport
 lazy from backstay.backups.restore.restore import RestoredPoint
+
+# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+type _Restored = RestoredPoint | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,7 +51,7 @@ class RunResult:
 
     report: AgentReport | MaintenanceReport
     role: str
-    restored: RestoredPoint | None
+    restored: _Restored
     status: ExitStatus
 
     @property

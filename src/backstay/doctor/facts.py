@@ -11,42 +11,42 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.folder.survey import Survey
-from backstay.backups.restore.backup_files import BackupFacts, BackupFile
-from backstay.cluster.certificates.inspect import CertificateFile
-from backstay.cluster.peer_handshake import FailedHandshake
-from backstay.doctor.saved_backup import SavedBackup
 from backstay.doctor.vitals.history import Sample
 from backstay.doctor.vitals.member import Vitals
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.errors.unknown import Maybe, Unknown, known
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import Member, MemberStatus
 from backstay.formats.membership import Member as StoredMember
-from backstay.formats.wal import Metadata
 from backstay.history.last_backups import LastBackup
 from backstay.host import ClockState, Connection, DiskSpace, Listener, LockHolder, Process, UnitState
-from backstay.host.api_server_readiness import is_working
-from backstay.host.container_exit import ContainerExit
-from backstay.host.control_plane import API_SERVER
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind, KubernetesServer
 from backstay.host.discovery.identity import is_from_other_etcd
-from backstay.host.images import ImageState
 from backstay.host.logs import Log
-from backstay.host.member.kubelet import ClientCertificate
-from backstay.host.member.processes import RemovedFile
-from backstay.host.service_commands import ServiceManager
-from backstay.host.silent_mounts import Mount
-from backstay.kube.encryption.readability import ValueGroup
-from backstay.recover.bootstrap.survivors import NO_LOG, LogEnd, Survivor
-from backstay.recover.host.admin_kubeconfig import KubectlResult
 from backstay.recover.host.eligibility import can_replace_data
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import hex_id
 from backstay.verdict.state import FIRST_REVISION, ClusterState, DataHash
 from backstay.verdict.verdicts import Verdict
+lazy from backstay.backups.folder.survey import Survey
+lazy from backstay.backups.restore.backup_files import BackupFacts, BackupFile
+lazy from backstay.cluster.certificates.inspect import CertificateFile
+lazy from backstay.cluster.peer_handshake import FailedHandshake
+lazy from backstay.doctor.saved_backup import SavedBackup
+lazy from backstay.etcd.health import EndpointHealth
+lazy from backstay.formats.wal import Metadata
+lazy from backstay.host.api_server_readiness import is_working
+lazy from backstay.host.container_exit import ContainerExit
+lazy from backstay.host.control_plane import API_SERVER
+lazy from backstay.host.images import ImageState
+lazy from backstay.host.member.kubelet import ClientCertificate
+lazy from backstay.host.member.processes import RemovedFile
+lazy from backstay.host.service_commands import ServiceManager
+lazy from backstay.host.silent_mounts import Mount
+lazy from backstay.kube.encryption.readability import ValueGroup
+lazy from backstay.recover.bootstrap.survivors import NO_LOG, LogEnd, Survivor
+lazy from backstay.recover.host.admin_kubeconfig import KubectlResult
 
 _PODS = (InstallationKind.STATIC_POD, InstallationKind.OPENSHIFT, InstallationKind.KUBEADM_FILES)
 _WITHOUT_KUBERNETES = (

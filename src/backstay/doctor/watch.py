@@ -10,7 +10,6 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.doctor.accepted_warnings import acceptable, is_accepted
 from backstay.doctor.facts import Facts, LiveFacts
-from backstay.doctor.subjects import disk, process, quorum, quota, stalls, tls
 from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.history import Sample, Sighting, WatchHistory, with_sample
@@ -39,6 +38,7 @@ from backstay.findings.doctor_storage import (
 )
 from backstay.snapshot.hash_history import HashHistory
 from backstay.text.values import hex_id
+lazy from backstay.doctor.subjects import disk, process, quorum, quota, stalls, tls
 
 ABSENCE_SECONDS = 15 * 60
 """Longer than a reboot."""

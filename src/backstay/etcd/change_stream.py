@@ -17,7 +17,6 @@ from backstay.etcd.grpc_errors import CallFailed, StatusCode, translate
 from backstay.etcd.http2.session import END_OF_MESSAGE
 from backstay.etcd.messages import methods
 from backstay.etcd.messages.results import header_of
-from backstay.etcd.messages.transactions import FROM_KEY
 from backstay.etcd.messages.watch import WatchBatch, WatchRequest, cancellation_error, event_of
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.services.kv import KV
@@ -25,6 +24,7 @@ from backstay.etcd.transport.calls import Caller
 from backstay.etcd.transport.connection import Connection, RunningCall
 from backstay.formats.protowire import whole_fields_end
 from backstay.text.values import Revision
+lazy from backstay.etcd.messages.transactions import FROM_KEY
 
 FIRST_KEY = b"\0"
 PART_REVISIONS = 1000

@@ -11,8 +11,8 @@ from typing import Literal
 from urllib.parse import urlsplit
 
 from backstay import errors
-from backstay.etcd import timeouts
 from backstay.telemetry.redaction import register_secret
+lazy from backstay.etcd import timeouts
 
 DEFAULT_PORT = 2379
 CONTAINER_DOMAIN = ".docker.internal"

@@ -24,9 +24,9 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.errors import FormatError
 from backstay.formats.bbolt import Buffer
-from backstay.formats.crc32c import crc32c, extend
 from backstay.text.values import NO_COMPACTION, Revision
 lazy from backstay.formats import mvcc
+lazy from backstay.formats.crc32c import crc32c, extend
 
 Span = tuple[int, int, int, int]
 """(flags, key start, value start, value end) of one element."""

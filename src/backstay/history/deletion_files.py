@@ -9,9 +9,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from backstay.durable import Disk, rewrite
-from backstay.formats.deletion import MassDeletion
 from backstay.runtime import file_status
 from backstay.text.typed_json import from_json, to_json
+lazy from backstay.formats.deletion import MassDeletion
 lazy from backstay.history.deletions import FollowedDeletion
 
 _PREFIX = "deletion-"

@@ -10,12 +10,12 @@ from datetime import datetime, timedelta
 
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, advice, arguments, fragment, options, suggest
-from backstay.formats.break_kind import BreakKind
-from backstay.formats.deletion import MassDeletion
-from backstay.history.holds import KeptBackup, LossFinding
 from backstay.text.plural import counted, plural
 from backstay.text.times import moment_text
+lazy from backstay.formats.break_kind import BreakKind
+lazy from backstay.formats.deletion import MassDeletion
 lazy from backstay.history.deletions import NAMESPACES
+lazy from backstay.history.holds import KeptBackup, LossFinding
 
 _MOST_NAMED = 3
 _SAME_RUN = timedelta(seconds=10)

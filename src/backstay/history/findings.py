@@ -7,8 +7,8 @@ from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.findings.backup_contents import BACKUP_UNCOMPARED
 from backstay.history.chain import Measures, forgotten_in_a_row, sign_of_loss
-from backstay.history.holds import KeptBackup, LossFinding
 from backstay.history.proof import StoredBackup
+lazy from backstay.history.holds import KeptBackup, LossFinding
 
 _MOST_FIRST_BACKUPS = 3
 """The pods of a CronJob share a key, and each of the usual three nodes begins without a memory."""

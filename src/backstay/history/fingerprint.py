@@ -13,17 +13,17 @@ from enum import IntEnum
 from itertools import compress
 from typing import NamedTuple
 
-from backstay.formats import schema
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES, POD_MARKS, has_controller, is_of_pod
-from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries
-from backstay.repository.points.source import RecordIndex, classify
-from backstay.sources.source import NEWEST, EntryFields, Source
 from backstay.text.values import Revision, after_prefix
+lazy from backstay.formats import schema
+lazy from backstay.formats.recovery_record import RecoveryRecord, decode_recoveries
+lazy from backstay.repository.points.source import RecordIndex, classify
 lazy from backstay.runtime import native
 lazy from backstay.snapshot import native_walk
 lazy from backstay.snapshot.opened import OpenedStore
 lazy from backstay.sources.prefilter import Sieve
 lazy from backstay.sources.selection import Selection
+lazy from backstay.sources.source import NEWEST, EntryFields, Source
 lazy from backstay.sources.stored import StoredSource
 
 _OF_CONTROL_PLANE = re.compile(

@@ -11,8 +11,8 @@ from typing import NamedTuple, Protocol
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
 from backstay.formats.break_kind import BreakKind
-from backstay.formats.deletion import MassDeletion
 lazy from backstay.findings.backup_contents import HISTORY_BREAK, KEYS_NOT_BACK
+lazy from backstay.formats.deletion import MassDeletion
 lazy from backstay.history.last_backups import LastBackup, LastBackups
 
 

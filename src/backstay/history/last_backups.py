@@ -20,17 +20,17 @@ from backstay import errors
 from backstay.durable import Disk, durable_file, make_directories, translated
 from backstay.durable.state_directory import StateDirectory
 from backstay.formats.comparison import NOT_COMPARED, Comparison, Outcome, series_of
-from backstay.formats.membership import Member
-from backstay.history.fingerprint import Fingerprint
 from backstay.history.fingerprint_file import decoding_json, encode_fingerprint, read_fingerprint, read_header
-from backstay.history.key_loss import CountsSince, KeyCount, has_lost_keys, with_count
-from backstay.history.proof import StoredBackup
 from backstay.runtime import file_status
 from backstay.text.values import MemberId
 lazy from backstay.formats.deletion import MassDeletion
+lazy from backstay.formats.membership import Member
 lazy from backstay.history.breaks import Break, find_break
 lazy from backstay.history.deletion_files import DeletionFiles
 lazy from backstay.history.deletions import FollowedDeletion, count_missing, find_deletion
+lazy from backstay.history.fingerprint import Fingerprint
+lazy from backstay.history.key_loss import CountsSince, KeyCount, has_lost_keys, with_count
+lazy from backstay.history.proof import StoredBackup
 lazy from backstay.history.relation import compare, may_continue
 lazy from backstay.host.discovery.urls import host_of, port_of
 lazy from backstay.https.loopback import is_loopback

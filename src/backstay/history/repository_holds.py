@@ -9,8 +9,6 @@ from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 from backstay.formats.break_kind import BreakKind
 from backstay.formats.comparison import Outcome
-from backstay.formats.deletion import MassDeletion
-from backstay.history.holds import KeptBackup, OpenHold, hold_finding, warnings_among
 from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
@@ -18,6 +16,8 @@ from backstay.repository.retention.break_holds import first_held_point, has_most
 from backstay.repository.retention.holds import Hold
 from backstay.text.escapes import escaped
 lazy from backstay.findings.backup_contents import HISTORY_BREAK
+lazy from backstay.formats.deletion import MassDeletion
+lazy from backstay.history.holds import KeptBackup, OpenHold, hold_finding, warnings_among
 lazy from backstay.repository.archive.timeline import Timeline
 lazy from backstay.repository.record.segments import read_recent
 

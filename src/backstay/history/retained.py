@@ -4,7 +4,6 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
 
-from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.formats.comparison import Outcome
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
@@ -15,6 +14,7 @@ from backstay.repository.points.damage import lost_points
 from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import read_break_holds, recovery_that_released
 from backstay.repository.retention.holds import Hold
+lazy from backstay.errors.findings import Finding
 lazy from backstay.history.chain import Measures, before_gaps
 lazy from backstay.history.findings import Gap, forgetful_findings, uncompared_findings
 lazy from backstay.history.last_backups import LastBackup

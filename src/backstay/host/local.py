@@ -12,7 +12,11 @@ from backstay.durable.eviction import eviction_limit
 from backstay.host import procfs
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.kubelet import flags_in_unit
-from backstay.host.interface import (
+from backstay.host.systemd import running_systemd
+from backstay.runtime import file_status
+lazy from backstay.host.containers import Crictl
+lazy from backstay.host.firewall import read_dropping_rule
+lazy from backstay.host.interface import (
     LOG_LINES,
     ClockState,
     Connection,
@@ -23,10 +27,6 @@ from backstay.host.interface import (
     Process,
     UnitControl,
 )
-from backstay.host.systemd import running_systemd
-from backstay.runtime import file_status
-lazy from backstay.host.containers import Crictl
-lazy from backstay.host.firewall import read_dropping_rule
 lazy from backstay.host.journald import read_journal
 lazy from backstay.host.silent_mounts import Mount
 lazy from backstay.host.silent_mounts import find as find_silent_mounts

@@ -24,10 +24,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from backstay.host.discovery.default_route import addresses_in
-from backstay.host.interface import LockHolder, Process
 from backstay.runtime import file_status
 lazy from backstay.host.discovery.command_lines import serve_arguments
+lazy from backstay.host.discovery.default_route import addresses_in
+lazy from backstay.host.interface import LockHolder, Process
 lazy from backstay.runtime.child_processes import LAB_VARIABLE
 
 LISTEN = 0x0A

@@ -7,7 +7,8 @@ from backstay.errors import BackstayError
 from backstay.errors.findings import Severity
 from backstay.runtime import file_status
 from backstay.snapshot.opened import open_store
-from backstay.snapshot.verify import Level, verify
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import verify
 from backstay.sources import Selection, open_direct
 
 

@@ -19,9 +19,9 @@ from pathlib import Path
 from backstay import errors
 from backstay.blobs.interface import BlobStore
 from backstay.blobs.local import LocalStore
-from backstay.durable import LocalDisk, rewrite
 from backstay.repository.object_names import DAMAGE_REPORTS
 from backstay.runtime import file_status
+lazy from backstay.durable import LocalDisk, rewrite
 
 _log = logging.getLogger(__name__)
 

@@ -12,10 +12,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
-from backstay.formats.break_kind import BreakKind, decode_hold_reason
-from backstay.formats.comparison import Comparison, Outcome
 from backstay.repository.lineage.public_facts import PublicFacts
+lazy from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
+lazy from backstay.formats.break_kind import BreakKind, decode_hold_reason
+lazy from backstay.formats.comparison import Comparison, Outcome
 
 type Values = Mapping[str, Any]
 """The fields of a JSON object."""

@@ -5,7 +5,6 @@ from collections.abc import Iterable, Sequence
 
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
-from backstay.formats.deletion import MassDeletion
 from backstay.history.holds import LossFinding, warnings_among
 from backstay.history.repository_holds import hold_findings
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
@@ -20,6 +19,7 @@ from backstay.text.escapes import escaped
 lazy from backstay.backups.deletions.lacks import deletion_notices, doubt_about_extra_backup
 lazy from backstay.backups.deletions.look import read_log
 lazy from backstay.findings.repositories import NAME_SHARED
+lazy from backstay.formats.deletion import MassDeletion
 lazy from backstay.history.events import joined
 lazy from backstay.repository.archive.timeline import State
 lazy from backstay.repository.points.extra_backups import extra_backups

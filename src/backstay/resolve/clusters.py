@@ -34,6 +34,9 @@ lazy from backstay.host.manual import trusted_etcds
 lazy from backstay.recover.bootstrap.old_cluster import members_on_disk
 lazy from backstay.telemetry.details import tell_detail
 
+# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+type _Installation = Installation | None
+
 _PROBE_SECONDS = 0.3
 _UNVERIFIED = (
     "the server's certificate is not verified (--insecure-skip-tls-verify): anyone on the network path can read and change "
@@ -47,7 +50,7 @@ class Reached:
 
     options: ConnectionOptions
     reasons: tuple[str, ...]
-    installation: Installation | None = None
+    installation: _Installation = None
     container_urls: tuple[str, ...] = ()
     is_doubtful: bool = False
     """Whether this host has another etcd, or a description of one that could not be read."""

@@ -9,7 +9,6 @@ from typing import Any
 from backstay import errors
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.runtime import file_status
-from backstay.telemetry import Progress, SilentProgress
 lazy from backstay.crypto import is_for_age
 lazy from backstay.crypto.identity_files import read_age_identities
 lazy from backstay.host.discovery import discover
@@ -17,6 +16,7 @@ lazy from backstay.resolve.clusters import host_root
 lazy from backstay.resolve.key_files import HeldKey, is_lasting, read_key_file
 lazy from backstay.runtime.small_files import read_small
 lazy from backstay.snapshot.opened import Unpacking
+lazy from backstay.telemetry import Progress, SilentProgress
 lazy from backstay.text.odd_characters import SAVE_AS_UTF_8, undecodable_line
 
 _VARIABLE = "BACKSTAY_IDENTITY"

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.crypto.recovery_kit import RecoveryKit, read_kit
 from backstay.repository.repository import Repository
 from backstay.resolve.identities import read_identity
 lazy from backstay.backups.create.kit_text import kit_locations
+lazy from backstay.crypto.recovery_kit import RecoveryKit, read_kit
 lazy from backstay.repository.trust.update import require_root
 lazy from backstay.resolve.key_files import is_lasting
 

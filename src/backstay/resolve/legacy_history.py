@@ -13,9 +13,9 @@ from typing import Any
 
 from backstay.durable.state_directory import KUBE_RESTORE
 from backstay.runtime import file_status
-from backstay.snapshot.opened import Unpacking
 lazy from backstay.crypto.identity_files import read_age_identities
 lazy from backstay.durable.shared_memory import private_directory
+lazy from backstay.snapshot.opened import Unpacking
 
 _KEPT_FOR = timedelta(days=7)
 _PATTERN = "etcd-*.db.age"

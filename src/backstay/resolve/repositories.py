@@ -23,7 +23,6 @@ from backstay.resolve.repository_names import Named
 from backstay.runtime import file_status, machine
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.variables import OWN_VARIABLE
-from backstay.telemetry import Reporter
 lazy from backstay.backups.create.host_state import WriterState
 lazy from backstay.backups.deploy.deployment import deployment_name
 lazy from backstay.backups.repair.documents import repository_id
@@ -71,7 +70,7 @@ lazy from backstay.resolve.saved_credentials import (
     with_saved_variables,
 )
 lazy from backstay.snapshot.opened import Unpacking
-lazy from backstay.telemetry import Progress
+lazy from backstay.telemetry import Progress, Reporter
 
 _CHECKED = "checked-manifests"
 

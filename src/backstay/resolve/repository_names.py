@@ -20,12 +20,15 @@ lazy from backstay.config.problems import nearest
 lazy from backstay.config.search_path import candidates, find
 lazy from backstay.resolve.connection_options import ConnectionSettings
 
+# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+type _Entry = RepositoryEntry
+
 
 @dataclass(frozen=True, slots=True)
 class Named:
     """A repository in a configuration."""
 
-    entry: RepositoryEntry
+    entry: _Entry
     configuration: Configuration
     file: Path
 

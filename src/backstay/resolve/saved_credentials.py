@@ -8,8 +8,8 @@ from pathlib import Path
 from backstay.backups.deploy.deployment import deployment_name
 from backstay.blobs.location import Location, parse_location
 from backstay.config.model import Configuration
-from backstay.host.discovery import systemd_syntax
 from backstay.runtime.variables import OWN_VARIABLE
+lazy from backstay.host.discovery import systemd_syntax
 lazy from backstay.https.proxies import NO_PROXY_VARIABLES, PROXY_VARIABLES
 
 CREDENTIALS = {

@@ -49,6 +49,9 @@ lazy from backstay.sources import Source
 lazy from backstay.sources.open import LIVE, is_repository_text, open_direct
 lazy from backstay.sources.repository.open import open_state
 
+# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+type _Choice = CopyChoice | None
+
 NO_CACHE = "none"
 
 
@@ -72,7 +75,7 @@ class Sources:
     """Whether a backup is reserved against a sweep while it is read. That writes a small file to the repository."""
     live_snapshot: Path | None = None
     """A snapshot that is read in place of `live`, so that no compaction takes the history away from this command."""
-    copies: CopyChoice | None = None
+    copies: _Choice = None
     """The copies of the cluster, if the user has named no repository."""
     default_at: str = ""
     """The state of a repository if the user has selected none. Empty means the newest saved state."""

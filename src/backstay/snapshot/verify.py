@@ -13,34 +13,20 @@ ones fail, so that the report is complete. The level reached is the level below 
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from enum import IntEnum
 
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
-from backstay.formats import schema
-from backstay.formats.hashkv import CURRENT_RULE, HashFeed
-from backstay.formats.record_scan import KeyspaceSurvey
-from backstay.snapshot.inspect import Inspection, Trailer, inspect
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import compaction_text, size_text
 lazy from backstay.findings.snapshots import REBUILD_DIFFERS, SIZE_ODD, TRAILER_MISSING, TRAILER_WRONG
+lazy from backstay.formats import schema
+lazy from backstay.formats.hashkv import CURRENT_RULE, HashFeed
+lazy from backstay.formats.record_scan import KeyspaceSurvey
 lazy from backstay.snapshot import consistency
+lazy from backstay.snapshot.inspect import Inspection, Trailer, inspect
 lazy from backstay.snapshot.opened import OpenedStore
 lazy from backstay.snapshot.rebuild import rebuild
-
-
-class Level(IntEnum):
-    """A level of verification; each includes the lower ones."""
-
-    NONE = 0
-    LISTED = 1
-    INTACT = 2
-    AUTHENTIC = 3
-    COHERENT = 4
-    REBUILT = 5
-
-    def __str__(self) -> str:
-        return self.name.lower()
 
 
 @dataclass(frozen=True, slots=True)

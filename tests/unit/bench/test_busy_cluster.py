@@ -6,7 +6,8 @@ import pytest
 
 from backstay.snapshot.inspect import inspect
 from backstay.snapshot.opened import open_file
-from backstay.snapshot.verify import Level, judge
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import judge
 from bench.busy import FULL_KEYS, FULL_WRITES, BusyCluster
 from bench.busy_store import BusyStore, advance
 from bench.repository import extrapolated

@@ -20,7 +20,7 @@ from backstay.repository.points.key_reader import PointView
 from backstay.repository.points.selection import choose
 from backstay.repository.retention.holds import put_hold
 from backstay.repository.retention.pins import pinned
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.forged_commits import Forger
 from tests.support.backups.maintained_repository import MaintainedRepository

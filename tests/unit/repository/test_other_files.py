@@ -12,7 +12,7 @@ from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import encode_manifest
 from backstay.repository.object_names import manifest, trust
 from backstay.repository.trust.documents import encode_trust
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.maintained_repository import MaintainedRepository
 from tests.support.backups.sample_repository import SampleRepository, small_history

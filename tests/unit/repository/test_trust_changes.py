@@ -16,7 +16,7 @@ from backstay.repository.repository import Repository, new_epoch, open_repositor
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
 from backstay.repository.trust.rewrap import epochs, plan_rewrap, rewrap, slot_names
 from backstay.repository.trust.update import plan_revocation, put_trust
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import SampleRepository, small_history
 

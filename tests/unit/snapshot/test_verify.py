@@ -10,7 +10,8 @@ from backstay.formats import membership, mvcc, schema
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.schema import Alarm, AlarmType
 from backstay.snapshot.opened import open_file
-from backstay.snapshot.verify import Level, Verification, verify
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import Verification, verify
 from backstay.text.values import LeaseId, MemberId
 from tests.corrupt.small_snapshot import with_trailer
 from tests.support.samples import golden

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.durable import LocalDisk
 from backstay.durable.notes import read_note, write_note
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
@@ -20,6 +19,7 @@ from backstay.findings.backups import AUTH_UNSAVED
 from backstay.repository.record.entries import Entry
 from backstay.text.times import moment_text
 from backstay.text.typed_json import from_json, to_json
+lazy from backstay.durable import LocalDisk
 
 BETWEEN_BACKUPS = timedelta(hours=1)
 NEVER_USED = "off-1"

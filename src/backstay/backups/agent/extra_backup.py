@@ -19,10 +19,8 @@ from functools import partial
 from backstay import errors
 from backstay.backups.agent.destination import ExtraBackup, Stored
 from backstay.backups.agent.objectives import Promised
-from backstay.backups.agent.plain_destination import OpenPlainCopy, PlainCopy
 from backstay.backups.agent.repository_destination import OpenRepositoryCopy, RepositoryCopy
 from backstay.backups.agent.scheduler import CopyOutcome
-from backstay.backups.deletions.log import MANY_KEYS, Deletion, SavedState, as_time
 from backstay.backups.deletions.look import DeletionWatch
 from backstay.policy.retention.policy import DAY, EXTRA_KEPT
 from backstay.repository import object_names
@@ -34,10 +32,16 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.workers import Workers, outcome
 from backstay.telemetry.log import describe_failure
 lazy from backstay.backups.agent.deletion_claims import claim_extra_backup, claim_notices
+lazy from backstay.backups.agent.plain_destination import OpenPlainCopy, PlainCopy
 lazy from backstay.backups.create.live_snapshot import ReadCluster
+lazy from backstay.backups.deletions.log import MANY_KEYS, Deletion, SavedState, as_time
 lazy from backstay.policy.deletions import is_within_allowance, of_last_day
 lazy from backstay.repository.archive.chains import checked_batch
 lazy from backstay.repository.archive.reader import ArchiveReader
+
+# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+type _Copies = Mapping[str, RepositoryCopy | PlainCopy]
+type _OpenSource = Callable[[], AbstractContextManager[ReadCluster]]
 
 _log = logging.getLogger(__name__)
 
@@ -76,9 +80,9 @@ class ExtraBackups:
 
     watch: DeletionWatch
     promised: Promised
-    copies: Mapping[str, RepositoryCopy | PlainCopy]
+    copies: _Copies
     locations: Mapping[str, str]
-    open_source: Callable[[], AbstractContextManager[ReadCluster]]
+    open_source: _OpenSource
     clock: Clock
     workers: Workers
     is_archiving: bool

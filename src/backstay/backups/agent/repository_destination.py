@@ -24,33 +24,21 @@ from backstay.backups.agent.destination import (
 )
 from backstay.backups.agent.objectives import OVERDUE_AFTER, REBUILD_EVERY
 from backstay.backups.create.host_state import WriterState
-from backstay.backups.create.settings import BackupOptions, BackupSettings
-from backstay.backups.restore.verify import Drill, RepositoryVerification, store_verification, verify
-from backstay.backups.retention.other_copies import Opened, held_elsewhere
-from backstay.backups.retention.wrong_marks import PreviousPolicy, WrongMarks, wrong_marks
 from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity
 from backstay.findings.backups import POINTS_DISPUTED
 from backstay.findings.repositories import NAME_SHARED
-from backstay.history.key_loss import KeyCount
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.document_fields import FORMAT_1
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.verification_results import (
-    DRILLED,
-    LEVELS,
-    Fact,
-    rank,
-    read_facts,
-)
 from backstay.repository.points.damage import damaged_points
 from backstay.repository.record.entries import Entry
 from backstay.repository.repository import Documents, Entropy, Repository
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import outcome
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.plural import counted
 lazy from backstay.backups.agent.copy_state import Upkeep
@@ -67,14 +55,19 @@ lazy from backstay.backups.agent.scheduled_retention import RetentionResult, mar
 lazy from backstay.backups.create.create import BackupTarget, create_backup
 lazy from backstay.backups.create.ledger import RepositoryLedger
 lazy from backstay.backups.create.live_snapshot import ReadCluster
+lazy from backstay.backups.create.settings import BackupOptions, BackupSettings
+lazy from backstay.backups.restore.verify import Drill, RepositoryVerification, store_verification, verify
 lazy from backstay.backups.retention.confirmed_marks import confirmed_marks
 lazy from backstay.backups.retention.last_policy import remember_policy
 lazy from backstay.backups.retention.object_lock import extend, lock_earlier, lock_merged
+lazy from backstay.backups.retention.other_copies import Opened, held_elsewhere
 lazy from backstay.backups.retention.policy_check import disputed_points, overdue_points
+lazy from backstay.backups.retention.wrong_marks import PreviousPolicy, WrongMarks, wrong_marks
 lazy from backstay.backups.room.spare_room import require_spare_room
 lazy from backstay.blobs.capability_probe import lifecycle_findings
 lazy from backstay.history.break_holds import unheld_findings
 lazy from backstay.history.breaks import with_evidence
+lazy from backstay.history.key_loss import KeyCount
 lazy from backstay.history.repository_holds import hold_findings
 lazy from backstay.history.retained import gap_findings, released_backups
 lazy from backstay.history.spares import lineages_of_spares
@@ -82,10 +75,21 @@ lazy from backstay.policy.verification import Checked, due, oldest
 lazy from backstay.repository.archive.timeline import Timeline
 lazy from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
 lazy from backstay.repository.notes.turns import TurnNotes
+lazy from backstay.repository.notes.verification_results import (
+    DRILLED,
+    LEVELS,
+    Fact,
+    rank,
+    read_facts,
+)
 lazy from backstay.repository.notes.write_offs import written_off
 lazy from backstay.repository.points.extra_backups import tagged_as_extra
 lazy from backstay.repository.points.name_conflicts import conflicting_clusters
 lazy from backstay.repository.record.segments import read_recent
+
+# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+type _Drill = Drill | None
+type _Settings = BackupSettings
 
 _log = logging.getLogger(__name__)
 REBUILT = str(Level.REBUILT)
@@ -102,7 +106,7 @@ class Tools:
     entropy: Entropy
     spill: Path
     progress: Progress
-    drill: Drill | None = None
+    drill: _Drill = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +119,7 @@ class RepositoryCopy:
 
     name: str
     place: CopyStorage
-    settings: BackupSettings
+    settings: _Settings
     retention: Policy
     within: timedelta
     opened: Callable[[], AbstractContextManager[Repository]]

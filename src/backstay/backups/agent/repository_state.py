@@ -24,7 +24,7 @@ from backstay.repository.points.extra_backups import extra_backups, tagged_as_ex
 from backstay.repository.record.entries import Entry
 from backstay.repository.record.segments import read_recent
 from backstay.repository.repository import Repository
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 
 _CLOCKS_DIFFER = timedelta(minutes=10)
 

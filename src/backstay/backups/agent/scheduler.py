@@ -17,7 +17,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from backstay import errors
-from backstay.backups.agent.destination import CheckResult, Copy, OwnMaintenance, Stored, with_vanished_finding
 from backstay.backups.agent.due import OWN_REASONS, Triggers, due_backups, plans_of, timeout_of, working_copies
 from backstay.backups.agent.journal import CopyMemory, RunMemory
 from backstay.backups.agent.objectives import LEAST_PATIENCE, Promised
@@ -29,6 +28,7 @@ from backstay.repository.record.entries import STALE
 from backstay.runtime.clock import Clock
 from backstay.runtime.workers import Workers, unexpected
 from backstay.telemetry.log import describe_failure
+lazy from backstay.backups.agent.destination import CheckResult, Copy, OwnMaintenance, Stored, with_vanished_finding
 
 _log = logging.getLogger(__name__)
 _CHECKS_EARLY = 10

@@ -14,14 +14,11 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.backups.agent import unsaved_changes
 from backstay.backups.agent.auth_changes import AuthChange, auth_findings, unsaved_change
-from backstay.backups.agent.destination import NO_DRILL_CODES, CopyState, Verified
 from backstay.backups.agent.etcd_health import EtcdHealth, recorded_outage
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
 from backstay.backups.agent.problems import Problem
-from backstay.backups.agent.undelivered_alerts import UndeliveredAlert
 from backstay.backups.archive.status_files import ArchiveReport
 from backstay.backups.assessment.last_report import AssessmentReport
-from backstay.backups.deletions.summary import DeletionSummary
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known
@@ -59,11 +56,17 @@ from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.repository.record.entries import OK, RETIRED, STALE, Entry, Kind
 from backstay.text.values import span_text
+lazy from backstay.backups.agent.destination import NO_DRILL_CODES, CopyState, Verified
 lazy from backstay.backups.agent.gaps import deadline_after_change
 lazy from backstay.backups.agent.last_assessments import assessment_findings, describe_newest, divergence_findings
+lazy from backstay.backups.agent.undelivered_alerts import UndeliveredAlert
+lazy from backstay.backups.deletions.summary import DeletionSummary
 lazy from backstay.findings.backup_contents import HISTORY_BREAK
 lazy from backstay.history.events import Event, find_events
 lazy from backstay.history.holds import Suspicion
+
+# A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
+type _Deletions = DeletionSummary | None
 
 ARCHIVE_PAUSE = timedelta(minutes=2)
 
@@ -181,7 +184,7 @@ class ClusterStatus:
     has_alert: bool | None = None
     """Whether somebody is told when its backups fail. None without a configuration."""
     undelivered: tuple[UndeliveredAlert, ...] = ()
-    deletions: DeletionSummary | None = None
+    deletions: _Deletions = None
     kept_changes: Mapping[str, ArchiveReport] = field(default_factory=dict)
     """What the runs of this host know about the changes in each repository, with `keep_changes`."""
     auth_change: AuthChange | None = None

@@ -34,10 +34,10 @@ from backstay.findings.backups import (
     VERIFICATION_OLD,
 )
 from backstay.findings.repositories import NAME_SHARED
-from backstay.history.holds import Suspicion
 from backstay.repository.record.entries import Entry
 from backstay.text.plural import plural
 from backstay.text.times import day_text, moment_text
+lazy from backstay.history.holds import Suspicion
 
 _PHRASES = {
     HISTORY_BREAK.code: "etcd has lost data",

@@ -51,7 +51,7 @@ lazy from backstay.etcd.change_stream import newest_revision
 lazy from backstay.etcd.client import Client
 lazy from backstay.policy.archive import is_abandoned, may_restart
 lazy from backstay.policy.deletions import of_last_day
-lazy from backstay.snapshot.save.majority import with_majority_first
+lazy from backstay.snapshot.preferred_members import with_majority_first
 
 _log = logging.getLogger(__name__)
 

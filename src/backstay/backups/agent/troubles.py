@@ -29,7 +29,7 @@ from backstay.errors.findings import Alert, Finding, Severity
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.findings.backups import CHANGES_UNSAVED, HOST_SILENT, REVOKE_SILENT, RTO_BREACHED, RUN_KILLED, UNIT_FAILED
 from backstay.findings.repositories import DELETION_REFUSED
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.text.values import span_text
 lazy from backstay.backups.agent.maintainer import MaintenanceReport
 lazy from backstay.backups.agent.scheduler import AgentReport, CopyOutcome

@@ -16,11 +16,11 @@ from functools import partial
 from backstay import errors
 from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.objectives import Promised
-from backstay.repository.notes.turns import Claim, Heartbeat, TurnNotes
 from backstay.runtime.workers import Workers
 from backstay.telemetry.log import describe_failure
 lazy from backstay.backups.agent.repository_destination import RepositoryCopy
 lazy from backstay.history.repository_holds import break_findings
+lazy from backstay.repository.notes.turns import Claim, Heartbeat, TurnNotes
 
 _log = logging.getLogger(__name__)
 _SHORTEST_SILENCE = timedelta(hours=1)

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import IntEnum
 
-from backstay.formats.assessment import NOT_ASSESSED, Assessment
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.verification_results import Fact, PointFact
+lazy from backstay.formats.assessment import NOT_ASSESSED, Assessment
 lazy from backstay.text.time_syntax import read_relative, read_time
 
 _LATEST = re.compile(r"latest(?:~([0-9]{1,5}))?")

@@ -9,16 +9,12 @@ from functools import cached_property
 from pathlib import Path
 
 from backstay.backups.all_copies.backups import BackupCopy, State
-from backstay.backups.all_copies.place import ArchivedChanges, Rules, end_of_locks, kept_backups
 from backstay.backups.create.host_state import WriterState
 from backstay.backups.retention.confirmed_marks import confirm_marks, confirmation
 from backstay.backups.retention.policy_check import read_marked_points, stored_runs
 from backstay.crypto.object_encryption import ObjectClass
-from backstay.errors.findings import Finding
 from backstay.history.retained import gap_findings, left_behind, uncompared_points
 from backstay.policy.key_loss import MAX_KEY_LOSS
-from backstay.policy.retention.forecast import expiry_of_points
-from backstay.policy.retention.policy import GRACE, Policy
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import (
     DAMAGE,
@@ -35,15 +31,19 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.break_holds import same_holds, with_extra_backups
 from backstay.repository.retention.holds import Hold, held_backups, put_hold, read_holds, release_hold
 from backstay.telemetry import Progress
+lazy from backstay.backups.all_copies.place import ArchivedChanges, Rules, end_of_locks, kept_backups
 lazy from backstay.backups.restore.verify import verify
 lazy from backstay.backups.retention.expired_batches import BATCH_AGE
 lazy from backstay.backups.retention.mark import mark_by_hand, recallable, require_maintainer, undelete
 lazy from backstay.backups.retention.object_lock import lock_held
 lazy from backstay.backups.retention.plan import point_of
+lazy from backstay.errors.findings import Finding
 lazy from backstay.policy.retention.decide import Kept
+lazy from backstay.policy.retention.forecast import expiry_of_points
+lazy from backstay.policy.retention.policy import GRACE, Policy
 lazy from backstay.repository.archive.index import batches_in
 lazy from backstay.repository.points.extra_backups import extra_backups
-lazy from backstay.snapshot.verify import Level
+lazy from backstay.snapshot.verification_level import Level
 
 _RUN_TAKES = timedelta(minutes=1)
 """A run marks a backup after its own backup, so a run that starts exactly a day later may be too early to delete it."""

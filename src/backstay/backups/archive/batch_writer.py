@@ -8,21 +8,21 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.archive.continuity import OtherHistoryError
-from backstay.backups.archive.intervals import Intervals
 from backstay.backups.archive.root_backup import End, Root, end_of, forget_roots_before, newest_root, read_roots
 from backstay.backups.archive.spool import Entry, Spool
 from backstay.backups.archive.store_keys import lacks_keys
 from backstay.backups.archive.uploader import Sender
-from backstay.backups.create.create import trusted_key
 from backstay.backups.create.host_state import WriterState
+from backstay.backups.create.trusted_key import trusted_key
 from backstay.crypto.object_encryption import SALT_SIZE
 from backstay.repository import object_names
-from backstay.repository.archive.batches import Sealing, write_batch
-from backstay.repository.archive.notes import Notes, Pair, as_samples
 from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
+lazy from backstay.backups.archive.intervals import Intervals
 lazy from backstay.formats import mvcc
+lazy from backstay.repository.archive.batches import Sealing, write_batch
+lazy from backstay.repository.archive.notes import Notes, Pair, as_samples
 
 _RECORD_COST = 20
 _LEFT_BY_PRUNING = 3

@@ -25,7 +25,7 @@ from backstay.repository.archive.notes import Pair
 from backstay.repository.records import StoredRecord
 from backstay.runtime.clock import Clock
 from backstay.runtime.closeable import Closing
-from backstay.snapshot.save.majority import with_majority_first
+from backstay.snapshot.preferred_members import with_majority_first
 from backstay.text.values import Revision
 
 _PATIENCE_SECONDS, _MOST_PATIENCE_SECONDS = 10.0, 320.0

@@ -22,10 +22,9 @@ from backstay.backups.archive.spool import MOST_BYTES, Spool
 from backstay.backups.archive.uploader import Sender
 from backstay.backups.assessment.checks import changed_keys
 from backstay.backups.companions.paths import ENCRYPTION
-from backstay.backups.create.create import BackupTarget, create_backup, trusted_key
 from backstay.backups.create.host_state import WriterState, lock_file
-from backstay.backups.create.live_snapshot import read_cluster
 from backstay.backups.create.settings import BackupOptions, BackupSettings
+from backstay.backups.create.trusted_key import trusted_key
 from backstay.backups.room.spare_room import require_spare_room
 from backstay.durable import translated
 from backstay.etcd.connection_options import ConnectionOptions
@@ -34,6 +33,8 @@ from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
 from backstay.telemetry import SilentProgress
 lazy from backstay.backups.archive.daily_backup import DailyBackups
+lazy from backstay.backups.create.create import BackupTarget, create_backup
+lazy from backstay.backups.create.live_snapshot import read_cluster
 
 _RENEWED_AFTER = 3600.0
 _RETRIES_BEFORE_RENEWAL = 30

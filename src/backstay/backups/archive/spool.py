@@ -26,9 +26,9 @@ from backstay.durable import Disk, LocalDisk, require_room, translated, write_du
 from backstay.durable.pacing import STEP_BYTES
 from backstay.durable.room import NOTE_BYTES
 from backstay.repository import object_names
-from backstay.repository.archive.batches import Batch, open_batch
 from backstay.repository.repository import Repository
 from backstay.runtime import file_status
+lazy from backstay.repository.archive.batches import Batch, open_batch
 lazy from backstay.repository.run.writer import WrittenRun
 
 MOST_BYTES = 2 << 30

@@ -13,10 +13,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from backstay.durable import LocalDisk, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.runtime import file_status
 lazy from backstay.backups.archive.follower import FollowerStatus
+lazy from backstay.durable import LocalDisk, rewrite
 
 _MODE = 0o600
 _FRESH_SECONDS = 100.0

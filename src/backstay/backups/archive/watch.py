@@ -14,10 +14,10 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.etcd.client import Client
 from backstay.etcd.messages.watch import Event, EventType, WatchBatch
-from backstay.repository.records import StoredRecord
 from backstay.runtime.closeable import Closing
 lazy from backstay.formats import mvcc
 lazy from backstay.formats.mvcc import KeyValue
+lazy from backstay.repository.records import StoredRecord
 
 BUFFER_BYTES = 4 << 20
 _RECORD_COST = 200

@@ -5,10 +5,8 @@ from typing import NamedTuple
 
 from backstay.backups.assessment.last_report import AssessmentReport, read_newest_report, read_report
 from backstay.backups.companions.paths import ENCRYPTION, MANIFEST, PKI, TOKEN, has_cluster_keys, has_encryption_keys
-from backstay.backups.create.settings import BackupSettings
 from backstay.errors.findings import Finding, Severity
 from backstay.formats.assessment import Answer, Assessment
-from backstay.repository.points.companions import CompanionFile, CompanionSet
 from backstay.runtime.clock import SystemClock
 lazy from backstay.backups.assessment.findings import findings_of
 lazy from backstay.backups.assessment.lost_files import find_lost, lost_findings
@@ -16,7 +14,9 @@ lazy from backstay.backups.assessment.readable import Readable, check_readable
 lazy from backstay.backups.companions.gaps import gaps
 lazy from backstay.backups.companions.usable import usable_files
 lazy from backstay.backups.create.live_snapshot import BackupSource
+lazy from backstay.backups.create.settings import BackupSettings
 lazy from backstay.findings.backup_contents import COMPANIONS_NOT_CONFIGURED
+lazy from backstay.repository.points.companions import CompanionFile, CompanionSet
 lazy from backstay.snapshot.opened import OpenedStore
 lazy from backstay.snapshot.restore.source_check import find_kubernetes_prefix
 

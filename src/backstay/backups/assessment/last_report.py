@@ -8,13 +8,13 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from backstay import errors
-from backstay.backups.companions.paths import UsableFile
 from backstay.durable import LocalDisk, is_temporary, rewrite
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import decode_advice, encode_advice
 from backstay.formats.assessment import Assessment
 lazy from backstay.backups.assessment.findings import findings_of
+lazy from backstay.backups.companions.paths import UsableFile
 
 
 class AssessmentReport(NamedTuple):

@@ -15,43 +15,40 @@ from backstay import errors
 from backstay.backups.archive.root_backup import archive_directory, expect_archive, put_root
 from backstay.backups.assessment.checks import Assessed, assess
 from backstay.backups.assessment.last_report import save_report
-from backstay.backups.create.changed_records import Computed
 from backstay.backups.create.host_state import WriterState
-from backstay.backups.create.live_snapshot import BackupSource, ReadCluster
 from backstay.backups.create.settings import BackupOptions, BackupSettings
+from backstay.backups.create.trusted_key import trusted_key
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, require_room
 from backstay.durable.room import MOVE_SCRATCH, spare_memory
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import advice
 from backstay.findings.backups import SLOT_MISSING
 from backstay.formats import hashkv, schema
 from backstay.formats.bbolt import Buffer, Leaf
 from backstay.formats.hashkv import CURRENT_RULE
-from backstay.history.breaks import Break
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackup
 from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, require_cluster
 from backstay.repository.lineage.public_facts import PublicFacts
-from backstay.repository.points.companions import CompanionsDraft, StoredCompanions
-from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
-from backstay.repository.points.incremental import newest_lineage
 from backstay.repository.records import record_of
 from backstay.repository.repository import Entropy, Repository
 from backstay.runtime.clock import Clock
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
 from backstay.snapshot.opened import OpenedStore
-from backstay.snapshot.verify import Level, judge
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import judge
 from backstay.telemetry import Progress
 from backstay.text.values import size_text
 lazy from backstay.backups.archive.lost_changes import OwnBatches, find_lost_changes
 lazy from backstay.backups.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
+lazy from backstay.backups.create.changed_records import Computed
 lazy from backstay.backups.create.comparison import break_check
 lazy from backstay.backups.create.ledger import RepositoryLedger
 lazy from backstay.backups.create.lineage_choice import first_lineage, lineage_change
+lazy from backstay.backups.create.live_snapshot import BackupSource, ReadCluster
 lazy from backstay.backups.create.recovery_entries import recovery_entries
 lazy from backstay.backups.create.renamed_clusters import retire_former_names
 lazy from backstay.backups.retention.object_lock import lock
@@ -59,10 +56,14 @@ lazy from backstay.blobs.capability_probe import require_writable
 lazy from backstay.findings.backup_contents import BACKUP_NOT_REMEMBERED
 lazy from backstay.formats.encryption_metadata import decode_sealing_note
 lazy from backstay.history.break_check import BreakCheck
+lazy from backstay.history.breaks import Break
 lazy from backstay.history.ledger import Compared
 lazy from backstay.repository import compression, object_names
 lazy from backstay.repository.compression import BASE_LEVEL, pack
 lazy from backstay.repository.lineage.lineage_ids import lineage_of
+lazy from backstay.repository.points.companions import CompanionsDraft, StoredCompanions
+lazy from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
+lazy from backstay.repository.points.incremental import newest_lineage
 lazy from backstay.repository.points.store_keys import with_store_keys
 lazy from backstay.repository.points.writer import back_up
 lazy from backstay.repository.record.events import record_backup
@@ -397,33 +398,6 @@ def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:
         for recipient in repository.trust.recipients
         if manifest.slots and recipient.id not in there
     ]
-
-
-def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
-    """The key of this host. Raises `SigningKeyInvalid` or `WriterRevoked` if the repository does not trust it."""
-    state.settle(repository)
-    key = state.signing_key()
-    writer = repository.trust.writer(key.public)
-    if writer is None:
-        raise errors.SigningKeyInvalid(
-            "the repository does not trust the signing key of this host",
-            where=str(state.directory),
-            why=f"the key {key.public} is not among the valid keys of the repository",
-            next_step=advice(
-                "create a trusted key for this host: `backstay admit REPO --root-key KIT`, with the recovery kit as KIT"
-            ),
-        )
-    if writer.revoked is not None:
-        raise errors.WriterRevoked(
-            f"the signing key of this host ({writer.label}) was revoked, so this host can no longer add backups",
-            where=str(state.directory),
-            why=f"the repository lists the key {key.public} as revoked",
-            next_step=advice(
-                "find out why the key was revoked; if this host is safe, create a new key: "
-                "`backstay admit REPO --writer NEW_NAME --root-key KIT`, with the recovery kit as KIT"
-            ),
-        )
-    return key
 
 
 def require_ready(repository: Repository, state: WriterState, cluster: str) -> None:

@@ -36,7 +36,6 @@ from backstay.blobs.interface import BlobStore
 from backstay.blobs.local import LocalStore
 from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
 from backstay.crypto.signatures import SigningKey, read_document, read_signing_key
-from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
 from backstay.durable.state_directory import SIGNING_KEY, StateDirectory
 from backstay.errors.suggest import advice
 from backstay.repository import object_names
@@ -44,6 +43,7 @@ from backstay.repository.lineage.commit import require_seen
 from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.repository import Entropy, Repository, new_epoch, trust_rolled_back
 from backstay.runtime import file_status
+lazy from backstay.durable import Disk, LocalDisk, durable_file, rewrite, write_durable
 lazy from backstay.durable.git_trees import hide_from_git
 lazy from backstay.formats.deletion import MassDeletion
 lazy from backstay.history.last_backups import LastBackup, LastBackups

@@ -6,12 +6,12 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay.errors.findings import Finding
-from backstay.history.key_loss import CountsSince
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.policy import Policy
-from backstay.repository.points.companions import CompanionSet
 from backstay.runtime import machine
 lazy from backstay.backups.companions.collect import collect_available
+lazy from backstay.history.key_loss import CountsSince
+lazy from backstay.repository.points.companions import CompanionSet
 lazy from backstay.repository.points.incremental import BaseRule
 
 USUAL_CLUSTER = "etcd"

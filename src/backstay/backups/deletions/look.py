@@ -10,7 +10,17 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.deletions.inventory import (
+from backstay.durable import LocalDisk, rewrite
+from backstay.durable.state_directory import StateDirectory
+from backstay.formats.deletion_timestamp import deletion_time, field_managers, is_terminating
+from backstay.history.last_backups import LastBackup, all_last_backups, last_regular
+from backstay.policy.key_loss import PAUSE_SECONDS
+from backstay.policy.retention.policy import EXTRA_KEPT
+from backstay.text.typed_json import from_json, to_json
+from backstay.text.values import Revision
+lazy from backstay.backups.deletions.changes import Change, Changes
+lazy from backstay.backups.deletions.contents import contents_in, contents_in_etcd, still_missing
+lazy from backstay.backups.deletions.inventory import (
     LONG_AGO,
     Inventory,
     Item,
@@ -20,21 +30,11 @@ from backstay.backups.deletions.inventory import (
     present_header,
     read_inventory,
 )
-from backstay.backups.deletions.log import MANY_KEYS, Deletion, DeletionLog, Fall
-from backstay.durable import LocalDisk, rewrite
-from backstay.durable.state_directory import StateDirectory
-from backstay.formats.deletion_timestamp import deletion_time, field_managers, is_terminating
-from backstay.history.fingerprint import KeyTable, is_counted, key_hash
-from backstay.history.last_backups import LastBackup, all_last_backups, last_regular
-from backstay.policy.key_loss import PAUSE_SECONDS
-from backstay.policy.retention.policy import EXTRA_KEPT
-from backstay.repository.records import StoredRecord
-from backstay.text.typed_json import from_json, to_json
-from backstay.text.values import Revision
-lazy from backstay.backups.deletions.changes import Change, Changes
-lazy from backstay.backups.deletions.contents import contents_in, contents_in_etcd, still_missing
+lazy from backstay.backups.deletions.log import MANY_KEYS, Deletion, DeletionLog, Fall
 lazy from backstay.etcd.client import Client
 lazy from backstay.formats.mvcc import Record
+lazy from backstay.history.fingerprint import KeyTable, is_counted, key_hash
+lazy from backstay.repository.records import StoredRecord
 lazy from backstay.sources.live import LiveSource
 lazy from backstay.sources.selection import Selection
 

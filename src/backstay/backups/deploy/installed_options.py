@@ -10,9 +10,9 @@ from typing import NamedTuple, Protocol
 
 from backstay.backups.deploy.deployment import deployment_name
 from backstay.errors.suggest import Command, fragment
-from backstay.host.discovery import systemd_syntax
 from backstay.runtime import machine
 from backstay.telemetry import Reporter
+lazy from backstay.host.discovery import systemd_syntax
 
 
 class UnitOptions(NamedTuple):

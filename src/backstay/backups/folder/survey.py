@@ -15,7 +15,8 @@ from backstay.backups.plain.destination import assessment_beside, flaw_beside, i
 from backstay.crypto.age_gpg_decryption import lacks_key
 from backstay.errors.findings import Finding, Severity
 from backstay.snapshot.opened import Unpacking, open_store
-from backstay.snapshot.verify import Level, verify
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import verify
 from backstay.telemetry import SilentProgress
 from backstay.text.plural import counted
 

@@ -31,7 +31,8 @@ from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
 from backstay.history.proof import Releases, StoredBackup, uncompared
 from backstay.policy.plain_retention import BackupFile, Whose
 from backstay.snapshot import opened
-from backstay.snapshot.verify import Level, verify
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import verify
 lazy from backstay.runtime.small_files import read_small
 
 

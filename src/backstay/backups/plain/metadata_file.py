@@ -19,7 +19,7 @@ from backstay.backups.plain.origin import ANY, Origin
 from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
 from backstay.formats.comparison import Comparison, Outcome
 from backstay.snapshot.save import SaveReport, Verdict
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.text.values import hex_id
 
 LONGEST_BYTES = 1 << 20

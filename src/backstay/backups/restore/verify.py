@@ -21,7 +21,7 @@ from backstay.repository.record.entries import OK, Entry, Kind
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.pins import pinned
 from backstay.runtime.clock import Clock, SystemClock
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import Progress
 lazy from backstay.backups.restore.drill import DrillReport
 lazy from backstay.backups.restore.drill_backup import failed, finding_of

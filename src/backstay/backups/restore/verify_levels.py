@@ -35,7 +35,7 @@ from backstay.repository.lineage.references import Reference
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.points.damage import expected_sha256, is_accepted_loss, needed_slots
 from backstay.repository.repository import Entropy, Repository
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import Progress
 lazy from backstay.backups.restore.rebuild import rebuild
 lazy from backstay.repository.lineage.point_states import as_promised

@@ -14,8 +14,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from backstay import errors
-from backstay.durable import LocalDisk, write_durable
 from backstay.durable.state_directory import StateDirectory
+lazy from backstay.durable import LocalDisk, write_durable
 
 
 def confirmation(backup: str, mark: str) -> str:

@@ -14,7 +14,7 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import newest_by_point, rank, read_facts
 from backstay.repository.repository import Repository
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 
 Opened = Callable[[], AbstractContextManager[Repository]]
 ENOUGH = str(Level.INTACT)

@@ -16,7 +16,6 @@ from operator import attrgetter
 from backstay.backups.retention.confirmed_marks import confirmation
 from backstay.blobs.interface import Blob
 from backstay.history.retained import uncompared_points
-from backstay.policy.retention.policy import Policy
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.maintenance_changes import Sweep
@@ -31,6 +30,7 @@ lazy from backstay.backups.retention.plan import point_of
 lazy from backstay.policy.retention.decide import Kept, decide, fading_points
 lazy from backstay.policy.retention.expiry import kept_until
 lazy from backstay.policy.retention.guards import LARGEST_SHARE
+lazy from backstay.policy.retention.policy import Policy
 lazy from backstay.repository.points.extra_backups import extra_backups
 
 _TIME = attrgetter("time")

@@ -11,17 +11,17 @@ from datetime import UTC, datetime, timedelta
 from itertools import islice
 from pathlib import Path
 
-from backstay.backups.plain.file_names import PREFIX, parse_name
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import require_room
 from backstay.durable.mounts import mounted_devices
 from backstay.durable.room import SCRATCH_PER_BYTE
 from backstay.policy.backup_room import days_kept, room_for_backups, room_for_plain_backups
-from backstay.policy.plain_retention import Retention
 from backstay.policy.retention.policy import DAY, EXTRA_KEPT, Policy
 from backstay.repository import object_names
 from backstay.repository.repository import Repository
 from backstay.runtime import file_status
+lazy from backstay.backups.plain.file_names import PREFIX, parse_name
+lazy from backstay.policy.plain_retention import Retention
 
 _WHAT = "the next scheduled backups, which come first"
 _STILL_SCHEDULED = timedelta(days=8)

@@ -10,7 +10,7 @@ from backstay.errors import ExitStatus
 from backstay.errors.findings import Severity, worst
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.resolve.breaks import warn_of_shared_names
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 
 
 @repository_command(

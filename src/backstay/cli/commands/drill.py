@@ -40,7 +40,7 @@ from backstay.resolve.folders import chosen_point, chosen_snapshot, needs_choice
 from backstay.resolve.repositories import Access, opened_repository, state_of
 from backstay.resolve.sources import find_repository, refuse_point
 from backstay.runtime.clock import SystemClock
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import Progress
 from backstay.text.plural import counted
 from backstay.text.values import span_text

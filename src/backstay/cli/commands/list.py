@@ -7,7 +7,6 @@ from functools import partial
 
 from backstay import errors
 from backstay.backups.all_copies.backups import Backup, BackupCopy, State, in_state
-from backstay.backups.all_copies.place import Place
 from backstay.backups.all_copies.repository_place import RepositoryPlace
 from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.retention.policy_check import notice, read_marked_points
@@ -29,7 +28,6 @@ from backstay.errors import ExitStatus
 from backstay.errors.suggest import advice, arguments
 from backstay.history.retained import left_behind
 from backstay.jobs.backup.all_copies import AllCopies
-from backstay.repository.archive.spans import ArchivedSpan, archived_spans
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import rank
 from backstay.repository.repository import Repository
@@ -37,9 +35,11 @@ from backstay.resolve.breaks import warn_of_breaks, warn_of_shared_names
 from backstay.text.plural import counted
 from backstay.text.times import need_seconds
 from backstay.text.values import size_text
+lazy from backstay.backups.all_copies.place import Place
 lazy from backstay.cli.output.archive_spans import spans_plain, spans_table
 lazy from backstay.cli.output.folder import show_listed
 lazy from backstay.findings.repositories import ARCHIVE_DAMAGED
+lazy from backstay.repository.archive.spans import ArchivedSpan, archived_spans
 lazy from backstay.repository.archive.timeline import Timeline
 lazy from backstay.resolve.folders import is_folder
 

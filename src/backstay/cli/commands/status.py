@@ -6,7 +6,6 @@ import click
 
 from backstay.backups.agent.status import worst_status
 from backstay.backups.agent.status_summary import worst_first
-from backstay.cli.options.hosts import hosts_option
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import chosen_files
 from backstay.cli.output.status import status_text
@@ -15,6 +14,7 @@ lazy from backstay.backups.agent.metrics import exposition, status_samples
 lazy from backstay.backups.agent.metrics_export import write_textfile
 lazy from backstay.cli.commands.console.site import write_status
 lazy from backstay.cli.commands.status_hosts import show_hosts
+lazy from backstay.cli.options.hosts import hosts_option
 lazy from backstay.cli.output.repository_status import repository_statuses
 lazy from backstay.durable import LocalDisk
 lazy from backstay.jobs.status.configured import configured_statuses

@@ -38,7 +38,7 @@ from backstay.resolve.folders import is_folder
 from backstay.resolve.repositories import state_of
 from backstay.resolve.repository_names import Named
 from backstay.runtime import file_status
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.text.plural import counted
 lazy from backstay.backups.restore.drill_backup import drill_point
 lazy from backstay.cli.commands.snapshot.verify import verify_file

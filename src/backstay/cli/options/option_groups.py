@@ -9,8 +9,7 @@ family needs are not passed to the body.
 """
 
 import inspect
-from annotationlib import Format
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import click
@@ -55,9 +54,12 @@ def made(function: object, arguments: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in values.items() if name in named or name not in taken}
 
 
-def _parameters(function: Callable[..., Any]) -> Collection[str]:
-    """Return the parameter names of `function` without evaluating its annotations, which would import their modules."""
-    return inspect.signature(function, annotation_format=Format.STRING).parameters
+def _parameters(function: Callable[..., Any]) -> list[str]:
+    """Return the parameter names of a function or class. `inspect.signature` would import the modules in its annotations."""
+    if isinstance(function, type):
+        _self, *names = _parameters(inspect.getattr_static(function, "__init__"))
+        return names
+    return inspect.getargs(inspect.unwrap(function).__code__).args
 
 
 TYPED = "backstay.typed"

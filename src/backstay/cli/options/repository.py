@@ -24,19 +24,24 @@ from backstay.cli import invocation
 from backstay.cli.command_groups import Command, command_of
 from backstay.cli.context import Call, with_call
 from backstay.cli.grammar import Option, SwitchOption
-from backstay.cli.options.backup_arguments import IMPLIED_SOURCE, CopiesArgument, RepositoryArgument, implied_repository
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import Format
 from backstay.cli.output.reporter import Reporting
-from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.repositories import Access, opened_repository, remember_trust, state_of
 from backstay.resolve.repository_names import look_up
 from backstay.runtime import file_status
 lazy from backstay.backups.all_copies.repository_place import RepositoryPlace
 lazy from backstay.backups.create.host_state import WriterState
 lazy from backstay.blobs.location import parse_location
+lazy from backstay.cli.options.backup_arguments import (
+    IMPLIED_SOURCE,
+    CopiesArgument,
+    RepositoryArgument,
+    implied_repository,
+)
 lazy from backstay.config.model import Form
 lazy from backstay.jobs.backup.all_copies import AllCopies
+lazy from backstay.repository.object_names import DESCRIPTION
 lazy from backstay.repository.repository import Repository
 lazy from backstay.resolve.change_lock import opened_for_change
 lazy from backstay.resolve.copy_choice import CopyChoice, choose_copy

@@ -12,7 +12,6 @@ from backstay.cli import invocation
 from backstay.cli.grammar import Option
 from backstay.cli.options.backup_arguments import ASKED_STATE
 from backstay.cli.options.option_groups import CommandBody, Family, attach
-from backstay.cli.options.packed_snapshots import adopt_log_parameter, source_wal_dir_parameter
 from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import ask_password, connection_options, given_reporting
 from backstay.cli.output.reporter import Reporting
@@ -20,6 +19,7 @@ from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.default_repository import configured_repositories, name_as_source, repository_of
 from backstay.resolve.repositories import Access
 from backstay.resolve.sources import Sources
+lazy from backstay.cli.options.packed_snapshots import adopt_log_parameter, source_wal_dir_parameter
 
 BACKUP = "Source in a repository"
 

@@ -9,11 +9,11 @@ from backstay.cli.context import Call
 from backstay.cli.options.repository import RepositoryCall
 from backstay.cli.options.shared import Format
 from backstay.cli.output.backups import point_plain
-from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.times import time_plain
 from backstay.errors import ExitStatus
+lazy from backstay.cli.output.json_yaml import Plain
 lazy from backstay.jobs.backup.all_copies import AllCopies
 
 

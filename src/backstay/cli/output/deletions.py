@@ -5,12 +5,12 @@ from datetime import datetime
 from operator import attrgetter
 
 from backstay.backups.agent.status import ClusterStatus
-from backstay.backups.deletions.log import Deletion, as_time
-from backstay.backups.deletions.summary import MOST_SHOWN, DeletionSummary, ListedDeletion
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import printable
 from backstay.cli.output.times import time_plain
 from backstay.text.plural import counted
+lazy from backstay.backups.deletions.log import Deletion, as_time
+lazy from backstay.backups.deletions.summary import MOST_SHOWN, DeletionSummary, ListedDeletion
 lazy from backstay.cli.output.json_yaml import Plain
 
 

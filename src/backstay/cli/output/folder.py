@@ -18,7 +18,7 @@ from backstay.cli.output.times import time_cell, time_plain
 from backstay.errors import ExitStatus
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.downloads import shown
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.text.plural import counted
 from backstay.text.times import need_seconds
 from backstay.text.values import size_text

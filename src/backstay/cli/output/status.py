@@ -18,7 +18,6 @@ from backstay.backups.agent.status_summary import (
     worst_first,
 )
 from backstay.backups.agent.unsaved_changes import LONGEST_PAUSE, pauses
-from backstay.cli.output.backups import level_text
 from backstay.cli.output.deletions import deletions_text, largest_deletions
 from backstay.cli.output.findings import findings_table
 from backstay.cli.output.line_wrap import is_screen, paragraph
@@ -33,6 +32,7 @@ from backstay.repository.notes.verification_results import DRILLED
 from backstay.text.plural import counted, enumerated
 from backstay.text.times import age_text
 from backstay.text.values import span_text
+lazy from backstay.cli.output.backups import level_text
 lazy from backstay.cli.output.events import event_text
 
 _PROBLEMS_SHOWN = 3

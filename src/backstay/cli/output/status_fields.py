@@ -4,9 +4,9 @@ from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.status import ClusterStatus, CopyStatus
-from backstay.cli.output.backups import time_plain
 from backstay.cli.output.deletions import summary_plain
 from backstay.cli.output.findings import findings_plain
+lazy from backstay.cli.output.backups import time_plain
 lazy from backstay.cli.output.json_yaml import Plain
 
 

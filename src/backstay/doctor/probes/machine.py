@@ -12,8 +12,6 @@ from backstay.cluster import api_server
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, paths_from_flags, read, with_signed
 from backstay.cluster.etcd_search import release_of
 from backstay.doctor.facts import ApiServerFacts, Facts
-from backstay.doctor.probes import log_files
-from backstay.doctor.repairs import journal as repair_journal
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.errors.unknown import Maybe, Unknown
@@ -22,7 +20,6 @@ from backstay.host import Host, UnitState
 from backstay.host.accounts import ids_of
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, KUBELET, STOP_ORDER
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, InstallationKind, discover, systemd, systemd_unit
-from backstay.host.discovery.client_address import is_unresolvable
 from backstay.host.discovery.kubelet import flags_in_unit
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.discovery.urls import ADVERTISED, host_of, is_address, listening, port_of, urls_of
@@ -40,6 +37,9 @@ from backstay.recover.states import (
 from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.kubelet_settings import read_kubelet_settings
+lazy from backstay.doctor.probes import log_files
+lazy from backstay.doctor.repairs import journal as repair_journal
+lazy from backstay.host.discovery.client_address import is_unresolvable
 
 PROGRAMS = ("crictl", "kubeadm", "ssh")
 """Programs that suggested commands use, and that a host may lack."""

@@ -13,11 +13,9 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.cluster.port_probe import Reach, try_ports
-from backstay.doctor.cluster_state import members_of
 from backstay.doctor.facts import Answer, Facts, LiveFacts, OtherEtcd, Peer, StoredFacts
 from backstay.doctor.probes import machine
 from backstay.doctor.probes.deadline import Probes
-from backstay.doctor.subjects.process import REFUSALS
 from backstay.errors import BackstayError
 from backstay.errors.unknown import Maybe, Unknown, known
 from backstay.etcd.client import Client
@@ -44,6 +42,8 @@ from backstay.text.values import MemberId
 from backstay.verdict.membership import name_of, serve_together
 from backstay.verdict.state import HERE, ClusterState, DataHash, RaftLog, Source, Status
 from backstay.verdict.table import decide
+lazy from backstay.doctor.cluster_state import members_of
+lazy from backstay.doctor.subjects.process import REFUSALS
 
 DIAL_SECONDS = 2.0
 COMMAND_SECONDS = 3.0

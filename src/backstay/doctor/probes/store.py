@@ -34,7 +34,8 @@ from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection, inspect
 from backstay.snapshot.opened import OpenedStore, Unpacking, open_file, open_store, source_error
-from backstay.snapshot.verify import Level, judge
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import judge
 from backstay.store.durable.wal_replay import copied, read_segments
 from backstay.telemetry import Progress
 from backstay.text.values import hex_id

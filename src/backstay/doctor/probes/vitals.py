@@ -12,12 +12,9 @@ from functools import partial
 from statistics import median
 from typing import NamedTuple
 
-from backstay.doctor import service
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.deadline import Probes
 from backstay.doctor.probes.machine import change_times
-from backstay.doctor.repairs import journal as repair_journal
-from backstay.doctor.subjects.process import REFUSALS
 from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.counters import Reading, period_until, reading_of
 from backstay.doctor.vitals.episodes import REPEATS
@@ -45,6 +42,9 @@ from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.wait import poll
 from backstay.text.plural import counted
 from backstay.text.values import hex_id
+lazy from backstay.doctor import service
+lazy from backstay.doctor.repairs import journal as repair_journal
+lazy from backstay.doctor.subjects.process import REFUSALS
 
 _log = logging.getLogger(__name__)
 

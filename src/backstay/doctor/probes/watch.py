@@ -7,12 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
-from backstay.cluster.certificates.inspect import CertificatePaths, read
 from backstay.doctor.facts import Facts, LiveFacts
 from backstay.doctor.probes import machine, members, vitals
-from backstay.doctor.probes.log_files import with_last_end
-from backstay.doctor.sheet.cells import Cell, Row
-from backstay.doctor.sheet.collector import sheet_of
 from backstay.doctor.vitals.history import Sample
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
@@ -20,7 +16,6 @@ from backstay.etcd.compaction import find_compact_revision
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint, share_an_endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import Alarm, AlarmType
-from backstay.etcd.stored_hashes import compare_hashes, hashes_of_earlier_compaction, reader_of
 from backstay.host import Host
 from backstay.host.discovery import Installation, discover
 from backstay.host.discovery.urls import ADVERTISED, host_of, urls_of
@@ -29,6 +24,11 @@ from backstay.https.loopback import is_loopback
 from backstay.runtime.clock import Clock
 from backstay.snapshot.hash_history import HashHistory, HashHistoryFile
 from backstay.text.values import MemberId
+lazy from backstay.cluster.certificates.inspect import CertificatePaths, read
+lazy from backstay.doctor.probes.log_files import with_last_end
+lazy from backstay.doctor.sheet.cells import Cell, Row
+lazy from backstay.doctor.sheet.collector import sheet_of
+lazy from backstay.etcd.stored_hashes import compare_hashes, hashes_of_earlier_compaction, reader_of
 
 _ALARM = re.compile(r"(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)")
 

@@ -5,7 +5,7 @@ from statistics import median
 
 from backstay.doctor.vitals.counters import Period, Reading
 from backstay.doctor.vitals.load import Load
-from backstay.doctor.vitals.log_events import Event, EventKind, RecentLog
+lazy from backstay.doctor.vitals.log_events import Event, EventKind, RecentLog
 
 HOUR = 3600.0
 """How far back a stall or a crash counts."""

@@ -10,8 +10,8 @@ from enum import Enum
 
 from google.protobuf.message import Message
 
-from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.timeouts import Deadline
+lazy from backstay.etcd.pb import rpc_pb2 as rpc
 
 
 class CallShape(Enum):

@@ -6,8 +6,8 @@ This module is pure.
 from typing import TypedDict
 
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.formats.sort_order import SortOrder, SortTarget
 from backstay.text.values import LeaseId, Revision, after_prefix
+lazy from backstay.formats.sort_order import SortOrder, SortTarget
 
 FROM_KEY = b"\x00"
 """As `range_end`, this means: every key from the given key on."""

@@ -17,7 +17,7 @@ from backstay.host.discovery import etcd_flags, systemd, systemd_unit
 from backstay.host.discovery.etcd_flags import EVERYWHERE, LOOPBACK
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind
-from backstay.host.discovery.pod_manifest import Container, Mount, list_of, mapping_of, version_of
+lazy from backstay.host.discovery.pod_manifest import Container, Mount, list_of, mapping_of, version_of
 lazy from backstay.host.interface import is_proxy
 
 _SETTINGS = "config.v2.json"

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Mapping
 from backstay.host.discovery import etcd_flags, systemd_unit
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import StaticPod
-from backstay.host.discovery.pod_manifest import read_pod
 from backstay.runtime.kubelet_settings import read_kubelet_settings
+lazy from backstay.host.discovery.pod_manifest import read_pod
 
 USUAL_DIRECTORY = "/etc/kubernetes/manifests"
 _DIRECTORY_OF_OKD_3 = "/etc/origin/node/pods"

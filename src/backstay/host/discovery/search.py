@@ -20,7 +20,6 @@ from backstay.host.discovery.installation import (
     K0sController,
     StaticPod,
 )
-from backstay.host.discovery.manual_start import FilesOfManualHost
 lazy from backstay.findings.doctor_host import INSTALLATION_UNREADABLE
 lazy from backstay.host.discovery import (
     credentials,
@@ -35,6 +34,7 @@ lazy from backstay.host.discovery import (
     systemd_unit,
 )
 lazy from backstay.host.discovery.client_address import with_working_address
+lazy from backstay.host.discovery.manual_start import FilesOfManualHost
 
 ETCD_MANIFESTS = ("etcd.yaml", "etcd.yml", "etcd.json", "etcd.manifest", "etcd-pod.yaml")
 """Usual names of etcd's manifest, kubeadm's first, OpenShift's last. If such a file cannot be understood, that is a finding."""

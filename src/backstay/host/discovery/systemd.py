@@ -6,7 +6,6 @@ from dataclasses import replace
 
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind, K0sController
-from backstay.host.discovery.pod_manifest import Container, version_of
 lazy from backstay.host.discovery import (
     command_lines,
     credentials,
@@ -18,6 +17,7 @@ lazy from backstay.host.discovery import (
 )
 lazy from backstay.host.discovery.container_commands import container_of, environment_files, variables_of
 lazy from backstay.host.discovery.credentials import Pair
+lazy from backstay.host.discovery.pod_manifest import Container, version_of
 lazy from backstay.host.discovery.static_pod import describe_api_server
 lazy from backstay.host.interface import is_proxy
 

@@ -18,13 +18,10 @@ from backstay.backups.all_copies.backups import (
     match_copies,
     named_backups,
 )
-from backstay.backups.all_copies.place import Place, Rules
 from backstay.backups.all_copies.repository_place import RepositoryPlace
 from backstay.blobs.wrappers.read_only import ReadOnlyStore
-from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.config.model import Cluster, Form
 from backstay.config.parser import load
-from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.policy.retention.policy import Policy
 from backstay.repository.notes.tags import is_tag
@@ -37,7 +34,10 @@ from backstay.resolve.retention_policy import with_entry_of
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter, SilentReporter
+lazy from backstay.backups.all_copies.place import Place, Rules
 lazy from backstay.backups.all_copies.plain_place import PlainPlace
+lazy from backstay.blobs.wrappers.retry import RetryPolicy
+lazy from backstay.errors.findings import Finding
 lazy from backstay.jobs.backup.destinations import opened_plain_destination, plain_retention, promised_to
 lazy from backstay.policy.plain_retention import Retention
 lazy from backstay.repository.points.selection import choose_point

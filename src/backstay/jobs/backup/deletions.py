@@ -9,9 +9,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.journal import RunJournal
-from backstay.backups.deletions.log import Deletion, as_time
 from backstay.backups.deletions.look import DeletionWatch, is_remembered
-from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion, list_deletions
 from backstay.config.model import Cluster, Form
 from backstay.durable import LocalDisk
 from backstay.etcd.connection_options import ConnectionOptions
@@ -19,6 +17,8 @@ from backstay.policy.retention.policy import EXTRA_KEPT
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import outcome
+lazy from backstay.backups.deletions.log import Deletion, as_time
+lazy from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion, list_deletions
 lazy from backstay.etcd.client import Client
 lazy from backstay.resolve.clusters import reach
 lazy from backstay.resolve.connection_options import ConnectionSettings, password_required, resolve

@@ -15,13 +15,11 @@ from backstay.backups.agent.objectives import Promised, promised
 from backstay.backups.agent.repository_destination import RepositoryCopy, Tools
 from backstay.backups.assessment.last_report import report_file
 from backstay.backups.create.host_state import WriterState
-from backstay.backups.create.settings import BackupSettings
 from backstay.backups.retention.wrong_marks import PreviousPolicy
 from backstay.blobs import parse_location
 from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.config.model import Cluster, Form, RepositoryEntry
 from backstay.config.objectives import promise_of
-from backstay.crypto import read_recipients
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.errors.findings import Finding
@@ -35,9 +33,11 @@ from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter
 lazy from backstay.backups.agent.plain_destination import PlainCopy
+lazy from backstay.backups.create.settings import BackupSettings
 lazy from backstay.backups.plain.compress_encrypt import Sealing
 lazy from backstay.backups.plain.destination import Destination
 lazy from backstay.backups.retention.last_policy import last_policy
+lazy from backstay.crypto import read_recipients
 lazy from backstay.formats.acceptance import Acceptance
 lazy from backstay.history.acceptance import decode_acceptances, is_accepted_elsewhere
 lazy from backstay.history.holds import LossFinding

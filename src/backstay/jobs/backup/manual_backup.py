@@ -8,9 +8,10 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.create.changed_records import Computing
-from backstay.backups.create.create import BackupReport, BackupTarget, create_backup, trusted_key
+from backstay.backups.create.create import BackupReport, BackupTarget, create_backup
 from backstay.backups.create.live_snapshot import BackupSource, NamedStore, read_cluster
 from backstay.backups.create.settings import USUAL_CLUSTER, BackupOptions, BackupSettings
+from backstay.backups.create.trusted_key import trusted_key
 from backstay.config.model import Cluster, RepositoryEntry
 from backstay.durable import scratch_directory
 from backstay.errors.findings import Finding

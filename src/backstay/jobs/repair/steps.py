@@ -5,8 +5,9 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from backstay import errors
-from backstay.backups.create.create import require_ready, trusted_key
+from backstay.backups.create.create import require_ready
 from backstay.backups.create.settings import USUAL_CLUSTER, BackupOptions
+from backstay.backups.create.trusted_key import trusted_key
 from backstay.backups.repair.apply import replace_files, write_off_backups, write_off_files
 from backstay.backups.repair.transfer import transfer_backups
 from backstay.backups.restore.verify import store_fact, verify
@@ -26,7 +27,7 @@ from backstay.resolve.breaks import name_of
 from backstay.resolve.repositories import Access, opened_destination, opened_repository, state_of
 from backstay.resolve.repository_names import configured_cluster
 from backstay.runtime.clock import SystemClock
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.sources import LIVE
 from backstay.telemetry import Progress, Reporter
 

@@ -34,7 +34,6 @@ from backstay.backups.assessment.checks import changed_keys, lacking_files
 from backstay.backups.assessment.last_report import read_reports
 from backstay.backups.companions.paths import ENCRYPTION
 from backstay.backups.deploy.deployment import deployment_name
-from backstay.backups.deploy.systemd_install import UNITS
 from backstay.config.model import Cluster
 from backstay.config.objectives import Copy, promise_of
 from backstay.config.parser import load
@@ -54,6 +53,7 @@ from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.snapshot.hash_history import read_differences
 from backstay.telemetry import Reporter
+lazy from backstay.backups.deploy.systemd_install import UNITS
 lazy from backstay.findings.backup_contents import KEYS_CHANGED
 lazy from backstay.findings.doctor_host import PKI_NOT_RESTORED
 lazy from backstay.host import LocalHost

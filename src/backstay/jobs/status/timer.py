@@ -7,13 +7,13 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from backstay.backups.deploy.deployment import deployment_name
-from backstay.backups.deploy.systemd_install import UNITS
 from backstay.config.model import Cluster
 from backstay.durable.state_directory import StateDirectory
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, advice, suggest
 from backstay.findings.backups import TIMER_REMOVED, TIMER_SLOW
 from backstay.resolve.repositories import Access
+lazy from backstay.backups.deploy.systemd_install import UNITS
 lazy from backstay.jobs.deploy.deployments import deployment_from
 
 _PERIOD = re.compile(r"^OnCalendar=(?:\*-\*-\* \*:(?:0/(\d+)|\*):00(?: UTC)?|(hourly))$", re.MULTILINE)

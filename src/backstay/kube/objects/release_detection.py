@@ -18,9 +18,9 @@ from backstay.kube.keys import REGISTRY, clean_prefix
 from backstay.kube.release import OLDEST, Release
 from backstay.kube.schema import Table, message_name, shipped_table
 from backstay.sources.selection import Selection
-from backstay.sources.source import Source
 from backstay.sources.stored import StoredSource
 from backstay.text.values import Revision
+lazy from backstay.sources.source import Source
 
 _SAMPLE = 400
 _PLACES = ("apiregistration.k8s.io/apiservices/", "csinodes/", "leases/kube-system/", "")

@@ -18,11 +18,11 @@ from backstay.blobs.interface import Blob, BlobStore
 from backstay.blobs.wrappers.prefetch import ahead
 from backstay.crypto.object_encryption import TRAILER_SIZE, ObjectClass, decode_trailer
 from backstay.repository import object_names
-from backstay.repository.archive.notes import Link, peek_link
 from backstay.repository.lineage.catalogue import DAMAGE
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository, sha256_text
-from backstay.repository.run.reader import RunReader
+lazy from backstay.repository.archive.notes import Link, peek_link
+lazy from backstay.repository.run.reader import RunReader
 
 UNREADABLE = (*DAMAGE, errors.KeyUnavailable)
 """Errors that concern one batch, and not the connection to the storage."""

@@ -11,17 +11,17 @@ from backstay.blobs.interface import Blob
 from backstay.blobs.wrappers.prefetch import ahead
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.repository import object_names
-from backstay.repository.archive.batches import Batch, open_batch
 from backstay.repository.archive.index import UNREADABLE, BatchIndex, batches_in
-from backstay.repository.archive.notes import Notes
-from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.lineage.point_states import as_stored
 from backstay.repository.losses import Losses
 from backstay.repository.repository import Repository
 from backstay.repository.trust.confirmations import ConfirmedBatches
+lazy from backstay.repository.archive.batches import Batch, open_batch
 lazy from backstay.repository.archive.chains import checked_batch, read_chains
+lazy from backstay.repository.archive.notes import Notes
+lazy from backstay.repository.archive.windows import Window
 
 _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 _LONGEST_CHAIN = timedelta(days=2)

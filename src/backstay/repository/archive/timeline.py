@@ -22,14 +22,15 @@ from backstay import errors
 from backstay.errors.suggest import fragment
 from backstay.formats.comparison import Outcome
 from backstay.repository.archive.reader import ArchiveReader
-from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.points.store_keys import has_store_keys
 from backstay.repository.repository import Repository
+lazy from backstay.repository.archive.windows import Window
 lazy from backstay.repository.lineage.stale_backups import without_outdated
 lazy from backstay.repository.notes.write_offs import written_off
 lazy from backstay.repository.points.reader import PointReader
 
+type _Window = Window | None  # an alias does not resolve the lazy import
 _CLOCK_TOLERANCE = timedelta(seconds=2)
 History = tuple[str, int]
 """A lineage, and the number of a history in it."""
@@ -41,7 +42,7 @@ class State(NamedTuple):
     point: Manifest
     revision: int | None = None
     """None for the revision of `point`."""
-    window: Window | None = None
+    window: _Window = None
     time: datetime | None = None
     """A second in which the archive saw this state, or the first one after it; None if there is no such second."""
     doubt: str = ""

@@ -21,11 +21,11 @@ from functools import cached_property, partial
 from backstay import errors
 from backstay.blobs.interface import list_after
 from backstay.repository import object_names
-from backstay.repository.lineage.maintenance_changes import Floor, Sweep
 from backstay.repository.lineage.manifest import BACKUP, Manifest, Parent, PointFacts, decode_manifest, open_facts
 from backstay.repository.repository import Repository, sha256_text
 from backstay.runtime.clock import SystemClock
 from backstay.text.times import moment_text
+lazy from backstay.repository.lineage.maintenance_changes import Floor, Sweep
 lazy from backstay.repository.lineage.point_states import PointStates, as_stored, point_states_of, without_history
 lazy from backstay.repository.losses import NO_LOSSES, Losses
 lazy from backstay.repository.notes.write_offs import written_off

@@ -27,17 +27,17 @@ from backstay.crypto.object_encryption import (
     decode_trailer,
 )
 from backstay.crypto.signatures import SigningKey, parse_object, read_document, sign_document
-from backstay.formats.assessment import Assessment
-from backstay.formats.comparison import Comparison, Outcome
 from backstay.repository import format_1, object_names
 from backstay.repository.document_fields import FORMAT_1, NEWEST_FORMAT, Fields, head_of, open_document, time_text
-from backstay.repository.lineage.maintenance_changes import KINDS, Change, Merge, decode_change, encode_change
 from backstay.repository.lineage.public_facts import NO_FACTS, PublicFacts, decode_public_facts
 from backstay.repository.lineage.references import RunReference as RunReference
 from backstay.repository.lineage.references import SlotReference as SlotReference
 from backstay.repository.lineage.references import parse_manifest, runs_in, slots_in
 from backstay.repository.typed_fields import encode_fields
+lazy from backstay.formats.assessment import Assessment
+lazy from backstay.formats.comparison import Comparison, Outcome
 lazy from backstay.repository.compression import pack, unpack
+lazy from backstay.repository.lineage.maintenance_changes import KINDS, Change, Merge, decode_change, encode_change
 lazy from backstay.repository.points.merge import CompactionRule
 lazy from backstay.repository.run.reader import Keys
 

@@ -4,11 +4,11 @@ import re
 from typing import NamedTuple
 
 from backstay.crypto.object_encryption import damaged
-from backstay.formats.assessment import NOT_ASSESSED, Assessment
-from backstay.formats.comparison import Comparison
 from backstay.repository import object_names
 from backstay.repository.document_fields import Fields
 from backstay.repository.typed_fields import decode_fields
+lazy from backstay.formats.assessment import NOT_ASSESSED, Assessment
+lazy from backstay.formats.comparison import Comparison
 
 _OPTIONAL_ID = re.compile(rf"({object_names.LINEAGE}-[0-9]{{1,16}})?")
 

@@ -12,7 +12,7 @@ import contextlib
 from pathlib import Path
 
 from backstay import errors
-from backstay.durable import LocalDisk, rewrite
+lazy from backstay.durable import LocalDisk, rewrite
 
 _SIZE, _MODE = 32, 0o600
 _WORTH_SAVING = 500

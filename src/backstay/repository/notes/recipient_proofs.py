@@ -23,8 +23,8 @@ from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest, open_facts
 from backstay.repository.notes.note import read_notes, writer
 from backstay.repository.repository import Entropy, Repository
-from backstay.repository.run.reader import Keys
 from backstay.repository.trust.documents import TrustedRecipient
+lazy from backstay.repository.run.reader import Keys
 lazy from backstay.repository.trust.rewrap import epochs
 
 PREFIX = "proofs/"

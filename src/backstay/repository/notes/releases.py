@@ -12,13 +12,13 @@ from datetime import datetime
 from typing import NamedTuple
 
 from backstay.crypto.signatures import SigningKey, sign_document
-from backstay.formats.acceptance import Acceptance
 from backstay.repository import format_1, object_names
 from backstay.repository.document_fields import FORMAT_1, Fields
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.typed_fields import decode_fields, encode_fields
+lazy from backstay.formats.acceptance import Acceptance
 
 _KIND = "release"
 _NAME = re.compile(rf"{object_names.RELEASES}[0-9a-f]{{16}}")

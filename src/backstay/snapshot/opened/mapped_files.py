@@ -16,13 +16,13 @@ from pathlib import Path
 from backstay import errors
 from backstay.durable import scratch_place
 from backstay.formats.bbolt import Buffer
-from backstay.runtime import file_status, native
 from backstay.runtime.memory import is_in_memory
 from backstay.snapshot.opened.change_detection import settled, unchanged
 lazy from backstay.durable import LocalDisk
 lazy from backstay.durable.hints import step_for
 lazy from backstay.durable.nameless_file import NamelessFile
 lazy from backstay.durable.pacing import freed_in_steps
+lazy from backstay.runtime import file_status, native
 lazy from backstay.runtime.out_of_memory import is_out_of_memory, memory_error
 lazy from backstay.snapshot.opened.downloads import shown
 

@@ -13,12 +13,12 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors import FormatError
-from backstay.formats import schema
 from backstay.formats.bbolt import open_database
 from backstay.runtime import file_status
 from backstay.snapshot.opened.file_type import HEAD_BYTES, described, is_increment, packing
 from backstay.snapshot.opened.mapped_files import MappedFile, source_error
 from backstay.snapshot.opened.store import OpenedStore
+lazy from backstay.formats import schema
 lazy from backstay.snapshot.opened.data_directory import is_data_directory, open_directory
 lazy from backstay.snapshot.opened.downloads import shown
 lazy from backstay.snapshot.opened.folder import snapshot_of

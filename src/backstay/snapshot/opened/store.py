@@ -10,11 +10,11 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from backstay.errors import OtherDatabase
-from backstay.errors.findings import Finding
 from backstay.formats.bbolt import Bucket, Database
 from backstay.runtime import file_status
 from backstay.runtime.closeable import Closing
 from backstay.text.values import NO_COMPACTION, Revision, size_text
+lazy from backstay.errors.findings import Finding
 lazy from backstay.formats import mvcc, schema
 lazy from backstay.formats.bbolt import Grown
 lazy from backstay.formats.hashkv import RecordPage, Span

@@ -24,7 +24,8 @@ from backstay.snapshot.inspect import Trailer, inspect
 from backstay.snapshot.opened import OpenedStore, Unpacking, open_store
 from backstay.snapshot.opened.file_type import is_unfinished, last_resort, other_copy
 from backstay.snapshot.restore.leases import LeaseGroup, group_leases
-from backstay.snapshot.verify import Level, judge
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import judge
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
 lazy from backstay.snapshot.hash import BackgroundDigest

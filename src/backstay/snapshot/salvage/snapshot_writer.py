@@ -14,7 +14,8 @@ from backstay.snapshot.canonical import BucketElement, Element, SnapshotFile, bu
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.restore.leases import MISSING_LEASE_SECONDS
 from backstay.snapshot.salvage.salvage import Salvage
-from backstay.snapshot.verify import Level, verify
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import verify
 from backstay.store.compaction import survivor_test
 from backstay.store.key_index import pack
 from backstay.telemetry import Progress

@@ -13,8 +13,8 @@ A file gets its final name only after it has been verified.
     offline            a snapshot of a member that does not run
 """
 
-from backstay.snapshot.save.hash_check import Comparison, Verdict
 from backstay.snapshot.save.save import SaveReport, SnapshotSource, save, saved_without_name
+lazy from backstay.snapshot.save.hash_check import Comparison, Verdict
 lazy from backstay.snapshot.save.target import Target, check_target, resolve_target
 
 __all__ = [

@@ -6,19 +6,13 @@ A member that differs is reported. It must stop neither the backups nor the arch
 import logging
 from collections import Counter
 from collections.abc import Callable, Sequence
-from dataclasses import replace
-from pathlib import Path
 
 from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.findings.snapshots import MEMBER_OUTVOTED
-from backstay.snapshot.hash_history import HashHistoryFile, read_differences
 from backstay.snapshot.save.hash_check import Comparison, Verdict
 from backstay.text.values import MemberId, hex_id
-lazy from backstay.etcd.client import Client
-lazy from backstay.etcd.member_addresses import locate_members
-lazy from backstay.runtime.clock import SystemClock
 
 _log = logging.getLogger(__name__)
 
@@ -68,24 +62,3 @@ def from_majority[Result](
             raise
     _log.info("the snapshot differs from the majority; saving that of %s", sender)
     return save(sender)
-
-
-def with_majority_first(options: ConnectionOptions, state: Path | None) -> ConnectionOptions:
-    """`options`, with the other members before those that this host has found to differ. Usually that costs no request.
-
-    The archive continues a backup. So it must read from a member that has the data of that backup.
-    """
-    if state is None or not read_differences(state):
-        return options
-    try:
-        with Client(options) as client:
-            answer = client.cluster.members(linearizable=False)
-        history = HashHistoryFile(state, answer.header.cluster_id).history
-        agreeing = [one for one in answer.members if not one.is_learner and not history.differs(one.member_id)]
-        if not any(history.differs(member.member_id) for member in answer.members):
-            return options
-        located = locate_members(agreeing, options, SystemClock())
-    except errors.BackstayError:
-        return options  # the caller reports what is wrong with etcd
-    first = [health.endpoint for health in located.values() if health.problem is None]
-    return replace(options, endpoints=tuple(dict.fromkeys((*first, *options.endpoints))))

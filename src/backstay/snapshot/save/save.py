@@ -20,7 +20,8 @@ from backstay.runtime.clock import Clock, SystemClock
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.save.hash_check import Comparison, HashSource, refusal_of
 from backstay.snapshot.status import Status, status_of
-from backstay.snapshot.verify import Check, Level
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import Check
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import NO_COMPACTION, ClusterId, MemberId, Revision
 lazy from backstay.durable.nameless_file import NamelessFile

@@ -21,7 +21,8 @@ from backstay.snapshot.inspect import Inspection, Trailer, inspect
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.snapshot.save import hash_check
 from backstay.snapshot.save.hash_check import Comparison, HashSource, Verdict
-from backstay.snapshot.verify import Check, Level, judge, reached
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import Check, judge, reached
 from backstay.telemetry import Progress
 from backstay.text.values import Revision
 lazy from backstay.snapshot.hash import hash_kv_at

@@ -15,7 +15,7 @@ from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.notes.verification_results import read_facts
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.many_points import LargeRepository, growth
 

@@ -8,7 +8,7 @@ from backstay.blobs.wrappers.read_only import ReadOnlyStore
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import open_repository
 from backstay.repository.retention.pins import RENEWED_AFTER, pinned_points
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from backstay.testing.clock import SteppingClock
 from tests.support.backups.maintained_repository import MaintainedRepository, copied

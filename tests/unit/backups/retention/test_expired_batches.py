@@ -15,7 +15,7 @@ from backstay.findings.repositories import ARCHIVE_DAMAGED
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.selection import choose
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.followed_cluster import BatchWriter
 from tests.support.backups.maintained_repository import MaintainedRepository

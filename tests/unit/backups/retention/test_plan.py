@@ -20,7 +20,7 @@ from backstay.repository.lineage.point_states import without_history
 from backstay.repository.notes.verification_results import Fact, PointFact
 from backstay.repository.repository import open_repository
 from backstay.repository.retention.holds import put_hold, read_holds
-from backstay.snapshot.verify import Level
+from backstay.snapshot.verification_level import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backups.sample_repository import BEGIN, Cluster, SampleRepository, small_history
 from tests.support.services.memory_store import MemoryStore

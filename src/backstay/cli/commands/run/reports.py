@@ -4,8 +4,6 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from backstay import errors
-from backstay.backups.agent.destination import NO_DRILL, OwnMaintenance
-from backstay.backups.agent.maintainer import MaintenanceOutcome, MaintenanceReport
 from backstay.backups.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
 from backstay.cli import invocation
 from backstay.cli.context import Call
@@ -17,9 +15,10 @@ from backstay.durable.os_errors import RoomRefusedError
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
-from backstay.repository.notes.verification_results import DRILLED, SAME_FILE
 from backstay.text.plural import counted
 from backstay.text.values import size_text
+lazy from backstay.backups.agent.destination import NO_DRILL, OwnMaintenance
+lazy from backstay.backups.agent.maintainer import MaintenanceOutcome, MaintenanceReport
 lazy from backstay.backups.restore.restore import RestoredPoint
 lazy from backstay.cli.output.events import event_text
 lazy from backstay.cli.output.findings import findings_plain
@@ -27,6 +26,7 @@ lazy from backstay.cli.output.json_yaml import Plain
 lazy from backstay.cli.output.tables import Cell, columns
 lazy from backstay.findings.backup_contents import COMPANION_NOT_MOUNTED
 lazy from backstay.history.events import find_events, one_per_event
+lazy from backstay.repository.notes.verification_results import DRILLED, SAME_FILE
 
 
 def show_plan(call: Call, plan: AgentPlan | Mapping[str, bool]) -> None:

@@ -18,7 +18,8 @@ from backstay.resolve.folders import needs_choice
 from backstay.snapshot.opened import Unpacking, open_store, refuse_living
 from backstay.snapshot.opened.downloads import shown, typed
 from backstay.snapshot.opened.file_type import last_resort
-from backstay.snapshot.verify import Check, Level, Verification, verify
+from backstay.snapshot.verification_level import Level
+from backstay.snapshot.verify import Check, Verification, verify
 from backstay.text.plural import counted
 from backstay.text.values import compaction_text, size_text
 lazy from backstay.cli.output.folder import show_verified
