@@ -34,12 +34,12 @@ _LARGEST_BYTES = 1 << 20
 class ConfigurationFile(NamedTuple):
     """A KubeletConfiguration in YAML or JSON. A drop-in adds to a mapping, which another file replaces."""
 
-    text: str
+    content: bytes
     is_drop_in: bool = False
 
     def get(self, field: str) -> object:
         """The value of `field`; None if the file has none."""
-        return _field_in(self.text, field)
+        return _field_in(self.content, field)
 
 
 class KubeletSettings(NamedTuple):
@@ -61,17 +61,18 @@ def read_kubelet_settings(root: Path, command_line: Mapping[str, str] | None = N
     flags = {**_flags_in_files(root), **(command_line or {})}
     configurations = [glob.escape(flags["config"])] if "config" in flags else _CONFIGURATIONS
     drop_ins = [f"{glob.escape(flags['config-dir'])}/**/*.conf"] if "config-dir" in flags else _DROP_INS
-    files = [ConfigurationFile(text) for text in _texts(root, configurations)]
-    files += [ConfigurationFile(text, is_drop_in=True) for text in _texts(root, (_OF_THIS_NODE, *drop_ins))]
+    files = [ConfigurationFile(content) for content in _contents(root, configurations)]
+    files += [ConfigurationFile(content, is_drop_in=True) for content in _contents(root, (_OF_THIS_NODE, *drop_ins))]
     return KubeletSettings(flags, files)
 
 
 def _flags_in_files(root: Path) -> dict[str, str]:
     flags: dict[str, str] = {}
-    for text in _texts(root, _FILES_WITH_FLAGS):
+    for content in _contents(root, _FILES_WITH_FLAGS):
+        text = content.decode("utf-8-sig", errors="replace")
         flags.update(_FLAG.findall(re.sub("#.*", "", text)))
-    for text in _texts(root, _RANCHER_CONFIGURATIONS):
-        arguments = _field_in(text, "kubelet-arg") or _field_in(text, "kubelet-arg+") or []
+    for content in _contents(root, _RANCHER_CONFIGURATIONS):
+        arguments = _field_in(content, "kubelet-arg") or _field_in(content, "kubelet-arg+") or []
         if not isinstance(arguments, list):
             arguments = [arguments]
         for argument in arguments:
@@ -80,20 +81,20 @@ def _flags_in_files(root: Path) -> dict[str, str]:
     return flags
 
 
-def _texts(root: Path, patterns: Sequence[str]) -> Iterator[str]:
+def _contents(root: Path, patterns: Sequence[str]) -> Iterator[bytes]:
     """The files that match. Others have written the paths, so `..` must not lead out of `root`."""
     for pattern in patterns:
         relative = os.path.normpath(f"/{pattern}").lstrip("/")
         for name in sorted(glob.glob(relative, root_dir=root, recursive=True), key=lambda name: name.split("/")):
             with contextlib.suppress(OSError, ValueError), (root / name).open("rb") as file:
-                yield file.read(_LARGEST_BYTES).decode("utf-8-sig")
+                yield file.read(_LARGEST_BYTES)
 
 
-def _field_in(text: str, field: str) -> object:
-    if field not in text:
+def _field_in(content: bytes, field: str) -> object:
+    if field.encode() not in content.replace(b"\0", b""):  # avoids importing the parser; the kubelet also reads UTF-16
         return None
     with contextlib.suppress(yaml.YAMLError, ValueError, RecursionError):
-        document = next(yaml.safe_load_all(text.expandtabs()), None)
+        document = next(yaml.safe_load_all(content.replace(b"\t", b" ")), None)
         if isinstance(document, dict):
             return document.get(field)
     return None
