@@ -103,19 +103,16 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
         if entry.form is Form.REPOSITORY
     }
     unreachable = [name for name, one in facts.items() if one.presence is Presence.UNREACHABLE]
-    running = (UnitState.ACTIVE, UnitState.CHANGING)
     return HostPlan(
         cluster_id=_cluster_id(local) if is_remote else None,
         endpoints=local.cluster.endpoints,
         certificate=local.cluster.cert,
         repositories=facts,
         files=files,
-        saved_variables=tuple(name for name, text in variables.items() if text and saved.get(name) != text),
-        removed_variables=tuple(name for name, text in saved.items() if text and not variables.get(name)),
+        saved_variables=_set_only_in(variables, saved),
+        removed_variables=tuple(name for name in _set_only_in(saved, variables) if not variables.get(name)),
         new_credentials=tuple(name for name in new_credentials if name not in unreachable),
-        stopped_units=tuple(
-            one for one in enabled_units(units) if manager is None or manager.state(one) not in running
-        ),
+        stopped_units=_stopped_units(units, manager),
         is_unconfirmed=bool(unreachable) or not _has_succeeded(local, session),
         warnings=tuple(_warnings(local)),
     )
@@ -194,6 +191,15 @@ def _facts(local: Installation, name: str, *, is_required: bool) -> RepositoryFa
         if is_required:
             raise
     return RepositoryFacts(location=local.cluster.places[name], presence=Presence.UNREACHABLE)
+
+
+def _set_only_in(variables: Mapping[str, str], others: Mapping[str, str]) -> tuple[str, ...]:
+    return tuple(name for name, text in variables.items() if text and others.get(name) != text)
+
+
+def _stopped_units(units: Mapping[str, str], manager: systemd.Systemd | None) -> tuple[str, ...]:
+    running = (UnitState.ACTIVE, UnitState.CHANGING)
+    return tuple(unit for unit in enabled_units(units) if manager is None or manager.state(unit) not in running)
 
 
 def _cluster_id(local: Installation) -> int:

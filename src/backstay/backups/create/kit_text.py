@@ -44,7 +44,7 @@ def recovery_line(location: str, *, has_identity: bool = True) -> str:
 
 def kit_locations(text: str) -> tuple[str, ...]:
     """Return the locations in the `recovery_line`s of a kit."""
-    locations = []
+    locations: list[str] = []
     for found in _LOCATION_LINE.finditer(text):
         with suppress(ValueError):  # a line that was typed from paper may have lost a quotation mark
             locations += [found["plain"]] if found["plain"] else shlex.split(found["quoted"])[:1]

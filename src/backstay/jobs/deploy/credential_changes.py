@@ -90,10 +90,7 @@ def plan_credentials(request: CredentialRequest) -> CredentialPlan:
             general = _without(general, offered)
     if request.is_first:
         return CredentialPlan(merge_variables(general, variables))
-    variables |= additions(variables, general)
-    conflicts += [name for name, text in general.items() if variables.get(name, text) != text]
-    ignored = [name for name in general if name not in variables and name not in TEMPORARY]
-    return CredentialPlan(variables, tuple(conflicts), tuple(ignored))
+    return _with_settings(variables, general, conflicts)
 
 
 def changed_storages(storages: Sequence[Storage], old: Mapping[str, str], new: Mapping[str, str]) -> list[str]:
@@ -120,6 +117,14 @@ def conflict_error(conflicts: Sequence[str], storages: Sequence[Storage], file: 
         why="`deploy` does not replace them with a general variable, which may be a personal key with more rights",
         next_step=f"{step}. To keep the saved values, unset the variables",
     )
+
+
+def _with_settings(saved: dict[str, str], general: Mapping[str, str], conflicts: Sequence[str]) -> CredentialPlan:
+    """Add the remaining general variables that the file may gain, and report the others."""
+    variables = saved | additions(saved, general)
+    differing = [name for name, text in general.items() if variables.get(name, text) != text]
+    ignored = [name for name in general if name not in variables and name not in TEMPORARY]
+    return CredentialPlan(variables, (*conflicts, *differing), tuple(ignored))
 
 
 def _without_dropped(request: CredentialRequest) -> dict[str, str]:

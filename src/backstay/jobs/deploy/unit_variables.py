@@ -8,7 +8,7 @@ the host, so a file that `config init` has written and nobody has edited counts 
 import hashlib
 import os
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
 from backstay import errors
@@ -80,8 +80,7 @@ class VariablesFile:
         if file_status.exists(self.path) and not self.is_initial:
             self.path.chmod(_MODE)
             edited = _without_lines(self.path.read_bytes(), {*new, *removed}) + environment_file(new).encode()
-            has_long_value = any("\n" in saved.get(name, "") for name in (*new, *removed))
-            if not has_long_value and systemd_syntax.variables(edited) == variables:  # a value may span several lines
+            if _is_complete_edit(edited, variables, [saved.get(name, "") for name in (*new, *removed)]):
                 content = edited
         self.path.parent.mkdir(parents=True, exist_ok=True)
         if not os.path.lexists(self.path) and working_tree_of(self.path) is not None:
@@ -129,6 +128,11 @@ def additions(saved: Mapping[str, str], given: Mapping[str, str]) -> dict[str, s
             wanted.update(storage_variables(scheme, given).keys() - TEMPORARY)
     own = {name: text for name, text in given.items() if OWN_VARIABLE in name}
     return {name: text for name, text in given.items() if name in wanted and not saved.get(name)} | own
+
+
+def _is_complete_edit(edited: bytes, variables: Mapping[str, str], old_values: Iterable[str]) -> bool:
+    """Check that editing single lines has worked, because a value may span several lines."""
+    return not any("\n" in text for text in old_values) and systemd_syntax.variables(edited) == variables
 
 
 def _without_lines(content: bytes, names: Collection[str]) -> bytes:
