@@ -59,6 +59,7 @@ COMMANDS: dict[str, Row] = {
     "retention undelete": Row("retention undelete near --all --reason mistake", (_TAG, "backup", _DELETE)),
     "run (idle)": Row("run --once"),
     "status": Row("status", statuses=_UNHEALTHY),
+    "silence": Row("silence --for 2h --reason upgrade"),
     "report": Row("report", statuses=_UNHEALTHY),
     "config init": Row("config init other.toml --endpoints {url} --to other=./other --keys other-keys"),
     "config add": Row("config add --to far=far"),

@@ -53,7 +53,7 @@ def test_a_cluster_out_of_space_takes_writes_again_and_none_is_touched_while_one
         cluster.members["two"].stop()
         monkeypatch.setattr(online, "CATCHING_UP_SECONDS", 0.0)
         with pytest.raises(BackstayError) as refused:  # it died while the first one was defragmented
-            online.take_turn(options, round_of_three, round_of_three.turns[1], clock)
+            online.take_turn(options, round_of_three.turns[1], clock)
         assert isinstance(refused.value, errors.DefragmentRefused)
         running = f"--endpoints={cluster.members['one'].endpoint}"
         assert run(["defragment", running], {}) == errors.DefragmentRefused.kind.exit_status

@@ -22,6 +22,10 @@ def test_every_metric_that_is_spoken_of_exists() -> None:
     assert set(re.findall(r"backstay_\w+", PAGE)) <= known
     groups = yaml.safe_load(RULES.read_text())["groups"]
     rules = [rule for group in groups for rule in group["rules"]]
+    recorded = {rule["record"]: rule["expr"] for rule in rules if "record" in rule}
+    assert set(re.findall(r"backstay_\w+", " ".join(recorded.values()))) <= known
+    assert set(re.findall(r"backstay:\w+", RULES.read_text())) == recorded.keys()
+    rules = [rule for rule in rules if "record" not in rule]
     assert len({rule["alert"] for rule in rules}) == len(rules)
     for rule in rules:
         names = set(re.findall(r"backstay_\w+", rule["expr"]))

@@ -150,6 +150,7 @@ TABLE: tuple[CommandRow, ...] = (
         ),
         ("run", "Back up a cluster whenever a backup is due", "run.command"),
         ("status", "Show whether the backups are recent, and tested", "status"),
+        ("silence", "Mute availability alerts during planned maintenance", "silence"),
         ("report", "Compare promises with what has happened, for an audit", "report"),
         ("config init", "Choose where backups go, when, and how long they are kept", "config.init"),
         ("config add", "Add a repository, which the existing keys open", "config.add"),

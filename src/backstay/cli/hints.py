@@ -35,6 +35,7 @@ _OF_COMMANDS = ("--config", "-c", "--cluster", "--once", "--dry-run", "--identit
 """Options that many commands have, but not `backstay` itself."""
 _OF_KUBECTL = ("namespace", "all_namespaces", "selector", "output")
 """The settings that a corrected command keeps. Others may have secrets."""
+_MEANS_SILENCE = ("pause", "mute", "snooze", "suspend", "maintenance")
 _EXTRA = re.compile(r"Got unexpected extra arguments? \((.*)\)")
 
 _VARIABLES = re.compile(
@@ -54,6 +55,9 @@ def unknown_command(ctx: click.Context, name: str, paths: Iterable[str]) -> clic
     commands = {path.split()[0] for path in paths}
     if swallowed := _swallowed_command(ctx, commands):
         return click.NoSuchCommand(name, f"No such command {name!r}. {swallowed}", ctx=ctx)
+    if name in _MEANS_SILENCE and "silence" in commands:
+        hint = "To mute alerts during maintenance while backups continue, see `backstay silence --help`."
+        return click.NoSuchCommand(name, f"No such command {name!r}. {hint}", ctx=ctx)
     return click.NoSuchCommand(name, possibilities=suggestions(name, commands), ctx=ctx)
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from backstay.config import values
 from backstay.config.settings import setting
 from backstay.config.values import Form as Form
+from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.key_loss import MAX_KEY_LOSS
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Policy
@@ -80,6 +81,12 @@ class Cluster:
     """The codes of the warnings that `doctor` and the watch leave out."""
     keep_changes: Period | None = field(default=None, metadata=setting(values.period))
     """For how long `run` keeps every change, as it is written. `tier.changes` is what applies."""
+    defragment: CronSchedule | None = field(default=None, metadata=setting(values.schedule))
+    """When `run` defragments the members, in the time zone of the tier."""
+    defragment_threshold: float = field(default=0.3, metadata=setting(values.share))
+    """The share of a member's database that must be unused."""
+    defragment_accept_pause: bool = field(default=False, metadata=setting(values.flag))
+    """Whether a cluster with fewer than three voting members is defragmented too, although it is unavailable meanwhile."""
 
     @property
     def places(self) -> Mapping[str, str]:

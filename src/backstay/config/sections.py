@@ -7,7 +7,7 @@ reported again.
 import json
 import re
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
@@ -165,6 +165,10 @@ class DocumentReader:
                 (*path, "companion_recipients"),
                 Wrong("`companions` is missing", "both `companions` and `companion_recipients`, or neither", hint),
             )
+        for key in ("defragment_threshold", "defragment_accept_pause"):
+            if key in table and "defragment" not in table:
+                hint = f'add a schedule such as defragment = "0 3 * * 0", or remove `{key}`'
+                self.note((*path, key), Wrong("`defragment` is missing", f"`{key}` only with `defragment`", hint))
         tier = tiers.get(fields.pop("tier", ""))
         self._check_retention(path, tier, [repositories.get(name) for name in fields.get("repositories", ())])
         listed = [repositories[name] for name in fields.pop("repositories", ())]
@@ -173,6 +177,8 @@ class DocumentReader:
             return None
         if fields.get("keep_changes") and any(entry.form is Form.REPOSITORY for entry in entries):
             tier = tier.keeping_changes(fields["keep_changes"])
+        if fields.get("defragment"):
+            fields["defragment"] = replace(fields["defragment"], zone=tier.zone)
         return Cluster(path[-1], tier=tier, repositories=entries, **fields)
 
     def _check_retention(self, path: KeyPath, tier: Tier | None, entries: Collection[RepositoryEntry | None]) -> None:

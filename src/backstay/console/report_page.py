@@ -71,6 +71,8 @@ def _cluster_values(report: Report) -> dict[str, Any]:
         "caveats": list(words.caveats(report)),
         "objectives": words.objectives(report),
         "events": [(event, words.event_text(event, report)) for event in report.events],
+        "actions": [(action, words.action_text(action)) for action in report.actions],
+        "audit_limits": " ".join(words.audit_limits(report)),
         "lanes": lanes,
         "height": len(lanes) * _LANE,
         "labels": tuple(scale.labels()),

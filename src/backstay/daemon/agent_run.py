@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.agent.alerts import read_etcd_health, sent_alerts
+from backstay.backups.agent.alerts import DEFRAGMENTATION, read_etcd_health, sent_alerts
 from backstay.backups.agent.corruption_watch import CorruptionWatch
 from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.due import Triggers, working_copies
@@ -19,6 +19,7 @@ from backstay.backups.agent.metrics import (
     LAST_SUCCESS,
     etcd_samples,
     exposition,
+    silence_samples,
     trouble_samples,
 )
 from backstay.backups.agent.outage import count_run
@@ -55,8 +56,11 @@ lazy from backstay.backups.agent.stalled_archives import stalled_archives
 lazy from backstay.backups.create.live_snapshot import ReadCluster, read_cluster
 lazy from backstay.backups.restore.restore import RestoredPoint
 lazy from backstay.daemon.archive_threads import Archives
+lazy from backstay.daemon.defragmentation import ScheduledDefragmentation
 lazy from backstay.daemon.etcd_watch import EtcdWatch
 lazy from backstay.jobs.backup.running_history import has_other_history
+lazy from backstay.jobs.backup.silences import current_silence
+lazy from backstay.jobs.status.timer import has_timer
 lazy from backstay.resolve.manual_etcd import configuration_in_use, remember_start
 lazy from backstay.snapshot.preferred_members import with_majority_first
 
@@ -146,6 +150,9 @@ class AgentRun(BaseRun):
         """Make the backups that are due, unless it is another host's turn, and remember them."""
         self._previous_backup = self._memory.newest_backup
         at_once = self._options.is_manual or self._journal.is_requested
+        if self._defragmentation is not None:
+            may_wait = self._options.is_service or has_timer(self._cluster, self._access)
+            at_once |= self._defragmentation.prepare(may_wait=may_wait)
         self._check_for_corruption(at_once=at_once)
         self._has_unsaved_auth = self._check_auth(at_once=at_once)
         before = self._memory
@@ -196,6 +203,15 @@ class AgentRun(BaseRun):
     def alert_about_checks(self, report: AgentReport) -> None:
         """Tell about failed verifications, drills and deletions, and about what the new backups lack."""
         self._alerts.tell_results(report, self._promise)
+
+    def defragment(self, report: AgentReport) -> None:
+        """Carry out the scheduled defragmentation that `back_up` has claimed, and send the alert that is due."""
+        if self._cluster.defragment is None:
+            self._alerts.end_switched_off(DEFRAGMENTATION)
+        elif self._defragmentation is not None:
+            self._journal.end_attempt(self.role)  # a run that is killed from here on has made its backups
+            self._defragmentation.carry_out(report)
+            self._verdict.add_to_record(self._defragmentation.entries)
 
     def renew_verdict(self, report: AgentReport) -> None:
         """Reach the verdict that `status` shows, and tell the troubles that no other alert covers."""
@@ -253,6 +269,8 @@ class AgentRun(BaseRun):
         measured = self._samples(read_reports(self._state, name))
         measured += trouble_samples(name, self._verdict.trouble_labels(self._memory))
         measured += etcd_samples(name, read_etcd_health(self._state, name) if self._cluster.watch else None)
+        if self._metrics_file() or self._gateway:
+            measured += silence_samples(name, current_silence(self._cluster, self._access, self._clock.now()))
         if file := self._metrics_file():
             self._write_metrics(file, exposition(measured))
         # The gateway must keep the time of a last backup that this run does not know.
@@ -377,6 +395,13 @@ class AgentRun(BaseRun):
             clock=self._clock,
             workers=ThreadedWorkers(),
         )
+
+    @functools.cached_property
+    def _defragmentation(self) -> ScheduledDefragmentation | None:
+        if self._cluster.defragment is None or self._options.is_backup or self._options.is_test:
+            return None
+        root = host_root(self._access.environment)
+        return ScheduledDefragmentation(self._cluster, self._connect, self._state, root, self._alerts, self._clock)
 
     @functools.cached_property
     def _deletions(self) -> DeletionWatch:

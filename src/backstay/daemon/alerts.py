@@ -3,6 +3,7 @@
 If sending fails, the run only warns.
 """
 
+import functools
 import re
 import socket
 import tomllib
@@ -59,6 +60,7 @@ from backstay.telemetry import Reporter
 from backstay.text.values import span_text
 lazy from backstay.backups.agent.alert_delivery import send
 lazy from backstay.backups.agent.alert_formats import Message
+lazy from backstay.jobs.backup.silences import current_silence
 
 _STRING_OR_COMMENT = r""""(?:[^"\\\n]|\\.)*"|'[^'\n]*'|#.*"""
 _HOST_SETTING = re.compile(
@@ -161,6 +163,8 @@ class Alerts:
         self._other_clusters = configuration.clusters.keys() - {cluster}
         self._copies = tuple(configuration.clusters[cluster].places) if cluster in configuration.clusters else ()
         self._cluster = cluster
+        self._configured = configuration.clusters.get(cluster)
+        self._access = access
         self._shell = other_terminal(access)
         self._reporter = reporter
         self._of_errors = MAINTENANCE if access.is_given else BACKUPS
@@ -262,7 +266,9 @@ class Alerts:
 
     def tell(self, topic: Topic, trouble: Trouble | None) -> bool:
         """Send the message that is due about `topic`. Returns whether one was due. `trouble` is None if there is no news."""
-        now, was_due = SystemClock().now(), False
+        now = SystemClock().now()
+        was_due = False
+        is_silenced = functools.cache(self.is_silenced)
         for receiver, alarm in self._alarms(topic).items():
             is_early = self.is_restart_likely and topic in (BACKUPS, PROMISES, VERDICT) and not alarm.last.codes
             if is_early or receiver in self._failed:  # each failed attempt can take half a minute
@@ -272,7 +278,12 @@ class Alerts:
             try:
                 with typed_in(self._shell):
                     is_sent = alarm.tell(
-                        trouble, now, self._environment, is_alone=self._is_alone(), sent_elsewhere=self.sent_elsewhere
+                        trouble,
+                        now,
+                        self._environment,
+                        is_alone=self._is_alone(),
+                        sent_elsewhere=self.sent_elsewhere,
+                        is_silenced=is_silenced,
                     )
             except errors.BackstayError as problem:
                 self._warn(receiver, problem)
@@ -282,6 +293,16 @@ class Alerts:
                 note_delivered(self._state, receiver)
                 was_due = True
         return was_due
+
+    def is_silenced(self) -> bool:
+        """Ask the repositories whether a silence is active."""
+        now = SystemClock().now()
+        silence = self._configured and current_silence(self._configured, self._access, now)
+        return silence is not None and silence.is_active(now)
+
+    def end_switched_off(self, topic: Topic) -> None:
+        """Resolve the alert about work that backstay.toml no longer asks for."""
+        self.tell(topic, Trouble(is_switched_off=True) if self._present_codes(topic) else None)
 
     @property
     def receivers(self) -> Sequence[Receiver]:

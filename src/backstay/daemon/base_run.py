@@ -30,7 +30,6 @@ from backstay.config.parser import load
 from backstay.daemon.alerts import Alerts
 from backstay.daemon.options import RunOptions
 from backstay.daemon.report_deadline import time_limit, time_to_next_run
-from backstay.daemon.signing_keys import signing_keys
 from backstay.durable import LocalDisk
 from backstay.durable.scratch import scratch_place, temporary_directory
 from backstay.errors import ExitStatus
@@ -38,6 +37,7 @@ from backstay.jobs.backup.destinations import ConfiguredCopy, Wiring, promised_t
 from backstay.jobs.backup.host_cleanup import clean_host
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
+from backstay.resolve.signing_keys import signing_keys
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.signals import Terminated
 from backstay.telemetry import Reporter

@@ -54,6 +54,7 @@ def _run_agent(run: AgentRun, show: Show, archives: Archives | None) -> ExitStat
             run.look_for_deletions()
             report = run.save_deleted(report)
         run.alert_about_checks(report)
+        run.defragment(report)  # after the backup that it needs has been verified
         run.renew_verdict(report)  # after the alerts, because it tells only the troubles that they do not cover
         run.put_heartbeats(report)  # again, so that no other host repeats the later alerts
     run.keep_archives(archives)  # after the backup, on which an archive builds

@@ -37,6 +37,7 @@ from backstay.findings.backups import TROUBLE_OPEN
 from backstay.jobs.backup.destinations import Wiring, recorded_promise
 from backstay.jobs.backup.etcd_answer import EtcdAnswer
 from backstay.jobs.status.configured import cluster_status, kept_changes, problems_of_host
+from backstay.repository.record.entries import Entry
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
 lazy from backstay.backups.agent.record_spool import RecordSpool, entries_of_killed_run, entries_of_run
@@ -67,6 +68,11 @@ class RunVerdict:
     def note_killed_run(self, began: datetime) -> None:
         """Keep the entries about a killed run for the record. Call this with the lock."""
         self._spool().add(entries_of_killed_run(began, self._cluster.places))
+
+    def add_to_record(self, entries: Sequence[Entry]) -> None:
+        """Keep `entries` for the record, so that `renew` sends them. Call this with the lock."""
+        if entries:
+            self._spool().add(entries)
 
     def renew(
         self, report: AgentReport, etcd: EtcdAnswer, wiring: Wiring, now: datetime, ask_other_hosts: Callable[[], None]

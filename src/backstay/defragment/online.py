@@ -12,8 +12,10 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.cluster.start_timeouts import WITHOUT_LEADER
+from backstay.defragment.leadership import hand_over
 from backstay.defragment.plan import Round, Turn, round_of
-from backstay.defragment.room import require_room_for_copy
+from backstay.defragment.room import disk_space, require_room_for_copy
+from backstay.defragment.rules import DiskSpace, Rules, Skip, reason_to_skip, require_safe
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.member_addresses import locate_members
@@ -44,6 +46,8 @@ class Defragmented:
     before: int
     after: int
     seconds: float
+    new_leader: str = ""
+    """The member to which it transferred the leadership beforehand, if any."""
 
 
 def plan_round(options: ConnectionOptions, clock: Clock) -> Round:
@@ -86,22 +90,50 @@ def compact(options: ConnectionOptions, revision: int, clock: Clock, save_histor
         client.kv.compact(revision, physical=True)
 
 
-def take_turn(options: ConnectionOptions, planned: Round, turn: Turn, clock: Clock) -> Defragmented:
-    """Defragment the next member.
+def take_turn(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragmented:
+    """Defragment one member without the lock, after checking all members again.
 
-    Before that, all members are checked again, because the previous turn may have taken minutes. Raises `DefragmentRefused` if a
-    member is no longer healthy, and `DefragmentUnfinished`.
+    Raises `DefragmentRefused` if a member is no longer healthy, and `DefragmentUnfinished`.
     """
-    if turn is not planned.turns[0]:
+    present = _wait_for_all(options, clock)
+    return _turn_of(options, present, _same_member(present, turn), clock, must_follow=False, require_lock=lambda: None)
+
+
+def _turn_of(
+    options: ConnectionOptions,
+    planned: Round,
+    turn: Turn,
+    clock: Clock,
+    *,
+    must_follow: bool,
+    require_lock: Callable[[], None],
+) -> Defragmented:
+    """Defragment a member of a round that has just been planned. The leader first hands over, always if it `must_follow`."""
+    require_lock()
+    successor = hand_over(options, planned, turn, clock, must_follow=must_follow) if turn.is_leader else ""
+    if successor:
         _wait_for_all(options, clock)
-    return _defragment(options, turn, clock)
+        require_lock()
+    return replace(_defragment(options, turn, clock, must_follow=must_follow), new_leader=successor)
 
 
-def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragmented:
+def _same_member(planned: Round, turn: Turn) -> Turn:
+    for present in planned.turns:
+        if present.member_id == turn.member_id:
+            return present
+    raise errors.DefragmentRefused(f"member {turn.name} was removed from the cluster during the defragmentation")
+
+
+def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_follow: bool) -> Defragmented:
     """Defragment one member, and wait until it serves again. Raises `DefragmentUnfinished` if it does not."""
     begun = clock.monotonic()
     with Client(replace(options.only(turn.endpoint), long_timeout_seconds=PATIENCE_SECONDS), clock=clock) as client:
-        if turn.member_id not in (None, client.maintenance.status().header.member_id):
+        status = client.maintenance.status()
+        if must_follow and status.is_leader:
+            raise errors.DefragmentRefused(
+                f"member {turn.name} is the leader, and this host cannot check its disk space", where=str(turn.endpoint)
+            )
+        if turn.member_id not in (None, status.header.member_id):
             raise errors.DefragmentRefused(
                 f"another member than {turn.name} answers at its address now",
                 where=str(turn.endpoint),
@@ -118,9 +150,9 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragm
     raise _unfinished(turn, "the member has finished, but does not answer reads")
 
 
-def _wait_for_all(options: ConnectionOptions, clock: Clock) -> None:
-    """Wait until all members are healthy. The member that was just defragmented may have to catch up."""
-    retry(
+def _wait_for_all(options: ConnectionOptions, clock: Clock) -> Round:
+    """Wait until all members are healthy, and return their state. The one that was just defragmented may have to catch up."""
+    return retry(
         lambda: plan_round(options, clock),
         clock,
         on=(errors.BackstayError,),
@@ -159,38 +191,70 @@ def run_round(
     planned: Round,
     clock: Clock,
     *,
-    compacts: bool,
-    save_history: SaveHistory,
     report: Callable[[Defragmented], None],
+    save_history: SaveHistory | None = None,
     root: Path | None = None,
+    rules: Rules | None = None,
+    skip: Callable[[Turn, Skip], None] = lambda turn, why: None,
 ) -> int:
-    """Defragment all members, and call `report` after each. Returns how many alarms were disarmed.
+    """Defragment the members, and call `report` after each. Returns how many alarms were disarmed.
 
-    `root` is that of this host, whose members must have room. Raises `ClusterBusy`, `CompactionRefused` and `TargetFull`.
+    With `save_history`, the round begins with a compaction. `root` is that of this host, whose members must have room. A scheduled
+    round has `rules`, and calls `skip` for each member that they exclude. Raises `ClusterBusy`, `CompactionRefused`, `TargetFull`,
+    and the errors of `take_turn`.
     """
-    with _alone(options, clock, can_write=not planned.has_no_space):
-        if compacts:
+    if rules is not None:
+        require_safe(planned, rules)
+    with _alone(options, planned, clock) as require_lock:
+        if save_history is not None:
             require_permission(options, planned, clock)
             compact(options, planned.revision, clock, save_history)
-        for turn in planned.turns:
-            if root is not None:
+        waiting = {turn.member_id for turn in planned.turns}
+        while waiting:
+            # The leader may have changed, and still comes last.
+            present = _wait_for_all(options, clock)
+            turn = next((turn for turn in present.turns if turn.member_id in waiting), None)
+            if turn is None:
+                break
+            waiting.remove(turn.member_id)
+            must_follow = False
+            if rules is not None:
+                require_safe(present, rules)
+                space = DiskSpace.UNKNOWN if root is None else disk_space(turn, root)
+                if why := reason_to_skip(turn, space, rules, members=len(present.turns)):
+                    skip(turn, why)
+                    continue
+                must_follow = space is DiskSpace.UNKNOWN
+            elif root is not None:
                 with Client(options.only(turn.endpoint), clock=clock) as member:
                     require_room_for_copy(member, root)
-            report(take_turn(options, planned, turn, clock))
+            report(_turn_of(options, present, turn, clock, must_follow=must_follow, require_lock=require_lock))
         return disarm(options, clock) if planned.has_no_space else 0
 
 
 @contextmanager
-def _alone(options: ConnectionOptions, clock: Clock, *, can_write: bool) -> Iterator[None]:
-    if not can_write:
-        yield
+def _alone(options: ConnectionOptions, planned: Round, clock: Clock) -> Iterator[Callable[[], None]]:
+    """Hold the lock. Yields a function that raises `DefragmentRefused` if the lock has been lost."""
+    if planned.has_no_space:
+        yield lambda: None
         return
-    with Client(options, clock=clock) as client, Session(client, ttl_seconds=_LEASE_SECONDS) as session:
-        free, ours = Compare.version(LOCK, "=", 0), Operation.put(LOCK, b"defragment", lease=session.lease_id)
-        if not client.kv.txn((free,), (ours,)).succeeded:
+    # The lease must be renewed through another member while one is blocked.
+    every_member = replace(options, endpoints=tuple(turn.endpoint for turn in planned.turns))
+    with Client(every_member, clock=clock) as client, Session(client, ttl_seconds=_LEASE_SECONDS) as session:
+        free = Compare.version(LOCK, "=", 0)
+        if not client.kv.txn((free,), (Operation.put(LOCK, b"defragment", lease=session.lease_id),)).succeeded:
             raise errors.ClusterBusy(
                 "another program is defragmenting this cluster", where=LOCK.decode(),
                 why=f"the other program holds the lock for defragmentation, which is the etcd key {LOCK.decode()}",
                 next_step="wait until the other program has finished; if it was killed, its lock expires after a minute",
             )  # fmt: skip
-        yield
+
+        def require_lock() -> None:
+            if [item.lease for item in client.kv.range(LOCK).items] != [session.lease_id]:
+                raise errors.DefragmentRefused(
+                    "the defragmentation has lost its lock in etcd, so the remaining members were not defragmented",
+                    where=LOCK.decode(),
+                    next_step="check that no other program is defragmenting this cluster, then try again",
+                )
+
+        yield require_lock

@@ -32,6 +32,7 @@ class Round:
     turns: tuple[Turn, ...]
     revision: int
     has_no_space: bool
+    has_alarm: bool = False
 
 
 def round_of(members: Sequence[Member], healths: Sequence[EndpointHealth]) -> Round:
@@ -60,7 +61,8 @@ def round_of(members: Sequence[Member], healths: Sequence[EndpointHealth]) -> Ro
         turns.append(Turn(health.endpoint, member.name, status.is_leader, *sizes, member.member_id))
     raised = {alarm.alarm for health in healths for alarm in health.alarms}
     turns.sort(key=lambda turn: turn.is_leader)
-    return Round(tuple(turns), min(status.header.revision for status in statuses), AlarmType.NOSPACE in raised)
+    revision = min(status.header.revision for status in statuses)
+    return Round(tuple(turns), revision, AlarmType.NOSPACE in raised, has_alarm=bool(raised))
 
 
 def _refused(member: Member, why: str) -> errors.BackstayError:

@@ -3,6 +3,9 @@
 import socket
 from pathlib import Path
 
+from backstay import errors
+from backstay.defragment.plan import Turn
+from backstay.defragment.rules import DiskSpace
 from backstay.durable import require_room
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import Endpoint
@@ -24,6 +27,19 @@ def require_room_for_copy(member: Client, root: Path) -> None:
         return  # all writes fail already, and this is the remedy
     what = f"the copy that the member at {endpoint} makes of its database"
     require_room(directory, status.database_in_use_bytes, what, next_step="make room on this disk first")
+
+
+def disk_space(turn: Turn, root: Path) -> DiskSpace:
+    """Check whether a member's disk has space for the copy. That is known only for a member on this host."""
+    if (directory := local_directory(turn.endpoint, root)) is None:
+        return DiskSpace.UNKNOWN
+    try:
+        free = require_room(directory, turn.in_use, f"the copy of the database of {turn.name}")
+    except errors.TargetFull:
+        return DiskSpace.LACKING
+    except OSError:
+        return DiskSpace.UNKNOWN
+    return DiskSpace.UNKNOWN if free is None else DiskSpace.ENOUGH
 
 
 def local_directory(endpoint: Endpoint, root: Path) -> Path | None:

@@ -205,6 +205,16 @@ class ClusterDirectory:
         return self.path / "auth"
 
     @property
+    def defragmentation(self) -> Path:
+        """The last scheduled defragmentation."""
+        return self.path / "defragmentation"
+
+    @property
+    def silence(self) -> Path:
+        """The last silence note that was read from each repository."""
+        return self.path / "silence"
+
+    @property
     def outage(self) -> Path:
         """How many runs in a row have found no member of etcd serving."""
         return self.path / "outage"

@@ -214,6 +214,22 @@ HOST_SILENT = FindingKind(
     "A host that took turns with this one no longer runs backstay. The other hosts make its backups.",
     REVOKE_SILENT.format("backstay revoke HOST --root-key KIT"),
 )
+DEFRAGMENTATION_FAILED = FindingKind(
+    "defragmentation-failed",
+    Severity.WARNING,
+    "The scheduled defragmentation was refused, failed or was interrupted. It is not repeated before its next scheduled time.",
+    "check the cluster with `sudo backstay doctor`; then run `sudo backstay defragment` on this host, or wait for the next "
+    "scheduled time",
+    Route(alert=None),
+)
+DEFRAGMENTATION_SKIPPED = FindingKind(
+    "defragmentation-skipped",
+    Severity.WARNING,
+    "The scheduled defragmentation skipped a member, because its disk is too full for a copy of its database, or because it is the "
+    "only member and its disk cannot be checked.",
+    "make sure that the member's disk has space for a copy of its database; then run `sudo backstay defragment` on this host",
+    Route(alert=None),
+)
 TROUBLE_OPEN = FindingKind(
     "trouble-open",
     Severity.WARNING,

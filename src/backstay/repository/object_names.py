@@ -26,6 +26,7 @@ RECORD = "record/"
 DAMAGE_REPORTS = "damage/"
 QUARANTINE = "quarantine/"
 FORWARDING = "moved/"
+SILENCES = "silences/"
 PREFIXES = (
     TRUST,
     KEYS,

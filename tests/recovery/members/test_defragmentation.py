@@ -66,9 +66,7 @@ def test_a_member_that_takes_longer_than_the_client_waits_stops_the_round(
     monkeypatch.setattr(Maintenance, "defragment", stall)
     try:
         with pytest.raises(BackstayError) as stopped:
-            online.run_round(
-                options, planned, clock, compacts=False, save_history=lambda *_: None, report=lambda member: None
-            )
+            online.run_round(options, planned, clock, report=lambda member: None)
     finally:
         process.send_signal(signal.SIGCONT)
     assert isinstance(stopped.value, errors.DefragmentUnfinished)

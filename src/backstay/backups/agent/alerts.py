@@ -9,7 +9,7 @@ import contextlib
 import json
 import logging
 import socket
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -18,7 +18,7 @@ from typing import Any
 from backstay import errors
 from backstay.backups.agent.alert_receivers import Receiver, Service
 from backstay.backups.agent.destination import NO_DRILL_CODES
-from backstay.backups.agent.etcd_health import EtcdHealth
+from backstay.backups.agent.etcd_health import ABSENCES, EtcdHealth
 from backstay.backups.agent.problems import Problem, Trouble
 from backstay.durable import Disk
 from backstay.durable.notes import read_note, write_note
@@ -28,6 +28,7 @@ from backstay.findings.backups import CHANGES_UNSAVED
 from backstay.text.typed_json import from_json, to_json
 lazy from backstay.backups.agent.alert_delivery import send
 lazy from backstay.backups.agent.alert_formats import Message
+lazy from backstay.backups.agent.deferred_alerts import during_silence
 
 _log = logging.getLogger(__name__)
 REMIND_AFTER = timedelta(days=1)
@@ -119,6 +120,13 @@ VERDICT = Topic(
     left_to_others=REMIND_AFTER,
     ok_text="On {}, the repositories no longer show the trouble of the last message.\n",
 )
+DEFRAGMENTATION = Topic(
+    name="BackstayDefragmentationFailed",
+    failing="The scheduled defragmentation of {} did not complete",
+    ok="The defragmentation of {} has succeeded",
+    ok_text="Resolved on {}: the last defragmentation has succeeded.\n",
+    left_to_others=REMIND_AFTER,
+)
 ETCD = Topic(
     name="BackstayEtcdAtRisk",
     failing="The cluster {} needs attention",
@@ -139,6 +147,7 @@ _FILES = {
     ARCHIVE: "archive",
     STALLED_ARCHIVE: "stalled-archive",
     VERDICT: "verdict",
+    DEFRAGMENTATION: "defragmentation",
 }
 TOPICS = tuple(_FILES)
 
@@ -276,11 +285,12 @@ class Alarm:
         *,
         is_alone: bool = True,
         sent_elsewhere: Collection[str] = (),
+        is_silenced: Callable[[], bool] = lambda: False,
     ) -> bool:
         """Send the message that is due, and return whether there was one. `trouble` is None if there is no news.
 
-        `is_alone` is false if another cluster with the same receiver has a trouble. Raises `AlertUnsent`; then the next call
-        tries again.
+        `is_alone` is false if another cluster with the same receiver has a trouble. `is_silenced` is asked only if a silence would
+        change the message. Raises `AlertUnsent`; then the next call tries again.
         """
         state = self.last if trouble is None else self.note(trouble, now, sent_elsewhere)
         topic = _topic_for(state, self._topic)
@@ -293,12 +303,26 @@ class Alarm:
         is_early = state.since is not None and (state.checked or now) - state.since < topic.patience
         if message is None or (is_early and not state.codes):
             return False
+        alerted: Trouble | None = state.present
+        allowed = self._during_silence(state)
+        if allowed != alerted and is_silenced():
+            alerted = allowed
+            message = None if alerted is None else due_message(self._cluster, alerted, state, now, topic, remind_after)
+        if alerted is None or message is None:
+            _log.info("a silence defers the alert %s", topic.name)
+            return False
         others = (file for file in _alert_files(ClusterDirectory(self._file.parent)) if file != self._file)
         is_last = is_alone and not any(read_alert(file).codes for file in others)
         _log.info("sending the alert %r to %s", message.subject, self._receiver)
         send(self._receiver, replace(message, is_last=is_last), environment)
-        self._store(replace(state, codes=state.present.codes, time=now))
+        self._store(replace(state, codes=alerted.codes, time=now))
         return True
+
+    def _during_silence(self, state: LastAlert) -> Trouble | None:
+        etcd = read_alert(ClusterDirectory(self._file.parent).etcd_alert).present
+        has_outage = any(problem.code in ABSENCES for problem in (*etcd.problems, *etcd.pending))
+        repeats = self._receiver is not None and self._receiver.service is Service.ALERTMANAGER
+        return during_silence(state.present, state.codes, has_outage=has_outage, repeats=repeats)
 
     def _store(self, state: LastAlert) -> None:
         times = {"time": state.time, "since": state.since, "checked": state.checked}

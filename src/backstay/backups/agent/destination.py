@@ -18,6 +18,7 @@ from backstay.errors.findings import Finding, Severity
 from backstay.findings.backups import POINTS_VANISHED
 from backstay.formats.assessment import Assessment
 from backstay.policy.three_two_one import CopyStorage
+from backstay.repository.notes.silence import Silence
 from backstay.repository.record.entries import Entry
 lazy from backstay.backups.create.create import BackupReport
 lazy from backstay.repository.lineage.manifest import Manifest, PointFacts
@@ -203,6 +204,8 @@ class CopyState:
     """The name and the time of each last backup that is dated in the future. Its age is unknown, so `newest` ignores it."""
     left_behind: tuple[tuple[str, str], ...]
     """The id of each backup that cannot expire because its host has gone, and a sentence that says so."""
+    silence: Silence | None
+    """The cluster's silence note, which may have expired."""
     recent: tuple[Entry, ...]
     """What other hosts have recorded lately, oldest first."""
     last_written: str

@@ -15,6 +15,7 @@ from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.status import ClusterStatus, is_current
 from backstay.backups.archive.status_files import ArchiveReport
 from backstay.policy.three_two_one import CopyStorage, missing
+from backstay.repository.notes.silence import Silence
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,6 +137,16 @@ ETCD_CHECKED = Metric(
 ETCD_TROUBLE = Metric(
     "backstay_etcd_trouble", "1 for each trouble of etcd itself, such as a disk that fills.", ("cluster", "code")
 )
+SILENCE_END = Metric(
+    "backstay_silence_end_timestamp_seconds",
+    "When the last silence of `backstay silence` ends, or has ended.",
+    _CLUSTER,
+)
+SILENCE_SET = Metric(
+    "backstay_silence_set_timestamp_seconds",
+    "When that end was set. If the hosts of a cluster report different ends, the one that was set last applies.",
+    _CLUSTER,
+)
 
 METRICS = (
     RPO_PROMISED,
@@ -161,6 +172,8 @@ METRICS = (
     TROUBLE,
     ETCD_CHECKED,
     ETCD_TROUBLE,
+    SILENCE_END,
+    SILENCE_SET,
 )
 
 
@@ -237,6 +250,16 @@ def etcd_samples(cluster: str, health: EtcdHealth | None) -> Iterator[Sample]:
         yield from (Sample(ETCD_TROUBLE, (cluster, problem.code), 1.0) for problem in health.problems)
 
 
+def silence_samples(cluster: str, silence: Silence | None) -> list[Sample]:
+    """Return the samples of the last silence, also after its end, so that they override those of a host that is still off."""
+    if silence is None:
+        return []
+    return [
+        Sample(SILENCE_END, (cluster,), silence.until.timestamp()),
+        Sample(SILENCE_SET, (cluster,), silence.time.timestamp()),
+    ]
+
+
 def status_samples(status: ClusterStatus) -> Iterator[Sample]:
     """The samples that the repositories alone show, for a host that only watches them."""
     return (replace(sample, config=status.config) for sample in _status_samples(status))
@@ -264,6 +287,7 @@ def _status_samples(status: ClusterStatus) -> Iterator[Sample]:
             yield Sample(ARCHIVED, labels, state.archived.timestamp())
     yield from trouble_samples(status.cluster, trouble_labels(status))
     yield from etcd_samples(status.cluster, status.etcd)
+    yield from silence_samples(status.cluster, status.silence)
 
 
 def exposition(found: Iterable[Sample], *, without: Set[str] = frozenset()) -> str:

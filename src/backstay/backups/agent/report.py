@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 from itertools import groupby
 
+from backstay.backups.agent.audit import Action, Reader, actions, readers
 from backstay.backups.agent.gaps import Promises, Span, find_spans, spans_until
 from backstay.backups.agent.status import ClusterStatus
 from backstay.errors.findings import Finding, Severity
@@ -106,6 +107,8 @@ class Report:
     """Whether the record says nothing about one of the promised repositories for a part of the period."""
     checked: Entry | None = None
     """The recorded verdict that `status` repeats, if the backups themselves were not read."""
+    readers: tuple[Reader, ...] = ()
+    actions: tuple[Action, ...] = ()
 
     @property
     def now(self) -> datetime:
@@ -186,6 +189,7 @@ def make_report(
             if since <= time <= end
         ),
     ]
+    histories = {name: record.trust_history for name, record in records.items() if record is not None}
     return Report(
         status=status,
         since=since,
@@ -197,6 +201,8 @@ def make_report(
         lost={name: record.lost for name, record in records.items() if record is not None and record.lost},
         has_unknown_copy=any(span.is_unknown for _, span in of_copies),
         checked=checked,
+        readers=tuple(readers(histories, since, end)),
+        actions=tuple(actions(histories, own, since, end)),
     )
 
 

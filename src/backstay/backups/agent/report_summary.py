@@ -8,6 +8,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.backups.agent.audit import COVERAGE, HOST, KEY_CHANGE, Action
 from backstay.backups.agent.report import Event, EventKind, Report
 from backstay.backups.agent.status_summary import headline_of, retirement_text, summary, trouble_phrase
 from backstay.backups.agent.troubles import INTERRUPTED
@@ -112,6 +113,22 @@ def caveats(report: Report) -> Iterator[str]:
     if (checked := report.checked) is not None:
         when = moment_text(checked.time, report.now)
         yield f"The age of the backups was checked now, and everything else by {checked.host} on {when} UTC."
+
+
+def audit_limits(report: Report) -> Iterator[str]:
+    """Yield what the lists of readers and actions do not cover, as sentences."""
+    yield COVERAGE
+    if any(reader.role == HOST for reader in report.readers):
+        yield "A host can decrypt only the recent backups that it has written."
+    covered = {name for reader in report.readers for name in reader.repositories}
+    if others := [copy.name for copy in report.status.copies if copy.name not in covered]:
+        yield f"The report does not show who could read the backups in {' and '.join(others)}."
+
+
+def action_text(action: Action) -> str:
+    """Describe an action. The repositories are named for the actions that change one of them."""
+    is_local = action.kind in (KEY_CHANGE, Kind.MOVE.value)
+    return f"{', '.join(action.repositories)}: {action.text}" if is_local else action.text
 
 
 def objectives(report: Report) -> list[Objective]:

@@ -101,6 +101,18 @@ class AgentReport:
     """The extra backup with which the archive of a timer has begun again."""
 
     @property
+    def has_verified_backup(self) -> bool:
+        """Whether a copy got a backup that was then verified without an error."""
+        return any(
+            outcome.stored is not None
+            and outcome.check is not None
+            and not (outcome.check.left_to_drill or outcome.failure or outcome.check_failure)
+            and all(finding.severity < Severity.ERROR for finding in outcome.findings)
+            and not self.memory.of(outcome.name).problem
+            for outcome in self.outcomes
+        )
+
+    @property
     def has_saved(self) -> bool:
         """Whether any copy got a point."""
         return any(outcome.stored is not None for outcome in self.outcomes)

@@ -54,6 +54,7 @@ from backstay.findings.backups import (
 from backstay.findings.repositories import NAME_SHARED
 from backstay.policy.schedule import Run
 from backstay.policy.three_two_one import CopyStorage, missing
+from backstay.repository.notes.silence import Silence, newest_silence
 from backstay.repository.record.entries import OK, RETIRED, STALE, Entry, Kind
 from backstay.text.values import span_text
 lazy from backstay.backups.agent.destination import NO_DRILL_CODES, CopyState, Verified
@@ -189,6 +190,18 @@ class ClusterStatus:
     """What the runs of this host know about the changes in each repository, with `keep_changes`."""
     auth_change: AuthChange | None = None
     """The change to etcd's users or roles that no backup contains."""
+    defragmentation: str = ""
+    """The last and the next scheduled defragmentation, as far as this host knows; empty without a schedule."""
+
+    @property
+    def silence(self) -> Silence | None:
+        """The newest silence note in the repositories, which may have expired."""
+        return newest_silence([state.silence for state in _states_of(self.copies)], self.now)
+
+    @property
+    def is_silenced(self) -> bool:
+        """Whether availability alerts are deferred now."""
+        return self.silence is not None and self.silence.is_active(self.now)
 
     @property
     def label(self) -> str:

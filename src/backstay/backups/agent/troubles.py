@@ -14,6 +14,7 @@ from backstay.backups.agent.alerts import (
     BACKUPS,
     BREAKS,
     CHECKS,
+    DEFRAGMENTATION,
     HOSTS,
     MAINTENANCE,
     PROMISES,
@@ -27,7 +28,15 @@ from backstay.backups.agent.problems import Problem, Trouble
 from backstay.backups.agent.status import ClusterStatus
 from backstay.errors.findings import Alert, Finding, Severity
 from backstay.errors.suggest import OWN, advice, suggest
-from backstay.findings.backups import CHANGES_UNSAVED, HOST_SILENT, REVOKE_SILENT, RTO_BREACHED, RUN_KILLED, UNIT_FAILED
+from backstay.findings.backups import (
+    CHANGES_UNSAVED,
+    HOST_SILENT,
+    REVOKE_SILENT,
+    RPO_BREACHED,
+    RTO_BREACHED,
+    RUN_KILLED,
+    UNIT_FAILED,
+)
 from backstay.findings.repositories import DELETION_REFUSED
 from backstay.snapshot.verification_level import Level
 from backstay.text.values import span_text
@@ -187,6 +196,8 @@ def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], told: Coll
         route = route_of(problem.code)
         if route.alert not in (Alert.VERDICT, *_ALERT_OF.values()):
             return False
+        if problem.code == RPO_BREACHED.code and status.is_silenced:  # the alert that explains it may be deferred
+            return True
         is_explained = is_failing or not open_alerts.isdisjoint(route.explained_by)
         return problem.key in told or route.is_urgent or not is_explained
 
@@ -241,7 +252,7 @@ def host_problems(
         return is_promise or own.code in errors.catalogue() or own.code in of_runs or own.copy in plain_copies
 
     problems = [
-        *open_problems(state, cluster, (PROMISES, RETENTION, HOSTS)),
+        *open_problems(state, cluster, (PROMISES, RETENTION, HOSTS, DEFRAGMENTATION)),
         *(own for own in open_problems(state, cluster, (BACKUPS,)) if not own.copy and own.code != source_problem),
         *filter(is_unrecorded, open_problems(state, cluster, (CHECKS, MAINTENANCE))),
     ]

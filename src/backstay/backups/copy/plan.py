@@ -24,8 +24,8 @@ from backstay.repository.notes.write_offs import written_off
 from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.retention import holds
 
-_STAYS = ("gc/", "pins/", object_names.FORWARDING)
-"""The prefixes of leases, pins and the forwarding note, which describe one location and are not copied."""
+_STAYS = ("gc/", "pins/", object_names.FORWARDING, object_names.SILENCES)
+"""The prefixes of leases, pins, the forwarding note and silences, which describe one location and are not copied."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -34,8 +34,8 @@ from backstay.telemetry import SilentProgress
 from backstay.text.values import size_text
 lazy from backstay.daemon.alerts import archive_alarm
 lazy from backstay.daemon.archive_threads import Archives
-lazy from backstay.daemon.signing_keys import signing_keys
 lazy from backstay.jobs.backup.destinations import Wiring, promised_to
+lazy from backstay.resolve.signing_keys import signing_keys
 
 
 @repository_command(

@@ -14,6 +14,7 @@ from backstay.defragment.offline import database_of, defragment_directory
 from backstay.defragment.online import Defragmented, plan_round, run_round
 from backstay.defragment.plan import Round, Turn
 from backstay.durable import LocalDisk
+from backstay.jobs.backup.manual_defragmentation import recorded_defragmentation
 from backstay.jobs.backup.recent_changes import ALLOWED_BY_OPTION, save_before_compaction
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings
@@ -39,8 +40,10 @@ def command(
     """Return the unused space in etcd's database to the disk.
 
     A member answers no requests while its database is rewritten, which takes about a second for 100 MB. So all members must be
-    healthy. Followers come first and the leader last, each after the previous one serves again. Finally, the alarm NOSPACE is
-    cleared. A lock in etcd prevents a second run at the same time, except during the alarm NOSPACE.
+    healthy. Followers come first and the leader last, each after the previous one serves again. The leader first transfers its
+    leadership, unless the cluster is so busy that the transfer would drop writes. Finally, the alarm NOSPACE is cleared. A lock in
+    etcd prevents a second run at the same time, except during the alarm NOSPACE. To defragment on a schedule, set `defragment` in
+    backstay.toml.
 
     If backstay.toml archives the changes of this cluster, --compact saves the latest ones first. If no repository accepts them,
     the command stops, unless etcd is running out of space.
@@ -67,13 +70,18 @@ def command(
 
     def report(member: Defragmented) -> None:
         done.append(member)
+        if member.new_leader:
+            call.reporting.note(f"member {member.name} has transferred the leadership to {member.new_leader}")
         call.reporting.note(f"member {member.name} is defragmented and answers again", endpoint=member.endpoint)
 
     override = ALLOWED_BY_OPTION if allow_unsaved else ""
     save_history = partial(
         save_before_compaction, environment=call.environment, reporter=call.reporting, override=override
     )
-    disarmed = run_round(options, planned, clock, compacts=compact, save_history=save_history, report=report, root=root)
+    with recorded_defragmentation(options, done, call.environment, call.reporting, clock):
+        disarmed = run_round(
+            options, planned, clock, save_history=save_history if compact else None, report=report, root=root
+        )
     call.show({"members": plain(done), "alarms_disarmed": disarmed}, lambda: _text(done, disarmed))
 
 

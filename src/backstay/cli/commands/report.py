@@ -7,8 +7,9 @@ from pathlib import Path
 import click
 
 from backstay import errors
+from backstay.backups.agent.audit import Action, Reader
 from backstay.backups.agent.report import Event, Report
-from backstay.backups.agent.report_summary import caveats, event_text, objectives
+from backstay.backups.agent.report_summary import audit_limits, caveats, event_text, objectives
 from backstay.backups.agent.status import worst_status
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import chosen_files, given_time
@@ -54,7 +55,8 @@ lazy from backstay.console.report_page import report_page
 @click.argument("repository", required=False, default="", metavar="[REPO]")
 def command(call: RepositoryCall, *, since: str, until: str, cluster: str, html: Path | None) -> int:
     """Compare what backstay.toml has promised (RPO, RTO, copies, retention) with what has happened, and list every gap, failed
-    drill, loss of data and recovery.
+    drill, loss of data and recovery. The report also shows who could read the backups and when, and every key change, move, object
+    restore, silence and defragmentation.
 
     The report comes from the signed record in the repositories, which outlives the backups. It needs no key. Time without a record
     is called unknown. -v lists every entry of the record. --config also takes a directory of configurations. With REPO, the command
@@ -108,6 +110,9 @@ def as_plain(report: Report) -> dict[str, Plain]:
             for name, promised, outcome, happened in objectives(report)
         ],
         "events": [_event_plain(event, report) for event in report.events],
+        "readers": [_reader_plain(reader) for reader in report.readers],
+        "actions": [_action_plain(action) for action in report.actions],
+        "audit_limits": list(audit_limits(report)),
         "unknown_seconds": round(report.unknown.total_seconds()),
         "caveats": list(caveats(report)),
         "findings": findings_plain(report.status.findings),
@@ -140,6 +145,30 @@ def _event_plain(event: Event, report: Report) -> dict[str, Plain]:
         "restored_time": None if event.restored_time is None else time_plain(event.restored_time),
         "last_discarded": None if event.last_discarded is None else time_plain(event.last_discarded),
         "text": event_text(event, report),
+    }
+
+
+def _reader_plain(reader: Reader) -> dict[str, Plain]:
+    return {
+        "name": reader.name,
+        "role": reader.role,
+        "key": reader.key or None,
+        "since": time_plain(reader.since),
+        "until": None if reader.until is None else time_plain(reader.until),
+        "repositories": list(reader.repositories),
+    }
+
+
+def _action_plain(action: Action) -> dict[str, Plain]:
+    return {
+        "kind": action.kind,
+        "time": time_plain(action.time),
+        "host": action.host or None,
+        "user": action.user or None,
+        "count": action.number,
+        "result": action.result,
+        "repositories": list(action.repositories),
+        "text": action.text,
     }
 
 

@@ -19,6 +19,7 @@ from backstay.errors.suggest import advice
 from backstay.etcd.client import Client
 from backstay.jobs.undelete.key_choice import KeyChoice, has_choice
 from backstay.jobs.undelete.key_search import WantedKeys
+from backstay.repository.record.entries import Entry, Kind
 from backstay.resolve.point_in_time import live_revision
 from backstay.resolve.sources import Sources
 from backstay.resolve.store_keys import decrypted
@@ -26,6 +27,7 @@ from backstay.sources import key_bytes, key_text
 from backstay.sources.open import LIVE
 from backstay.text.plural import counted
 from backstay.text.values import Revision, size_text
+lazy from backstay.jobs.backup.audit_record import clusters_of_etcd, record_action
 
 _MOST_NAMED = 10
 _REASONS = {
@@ -115,9 +117,16 @@ def command(
         if writing:
             click.echo(f"{_text(steps)}\n\n{printable(where)}", err=True)
             call.confirm(f"Write {counted(len(writing), 'key')}?")
-            with call.progress() as progress:
-                progress.begin("restoring", sum(step.size for step in writing))
-                written = write_keys(steps, values, selections, client, progress.advance)
+            clusters = clusters_of_etcd(client.options, sources.access)
+            entry = Entry(kind=Kind.KEY_RESTORE, time=call.now())
+            try:
+                with call.progress() as progress:
+                    progress.begin("restoring", sum(step.size for step in writing))
+                    written = write_keys(steps, values, selections, client, progress.advance)
+            except errors.BackstayError as problem:
+                record_action(replace(entry, result=problem.kind.code), clusters, sources.access, call.reporting)
+                raise
+            record_action(replace(entry, count=written), clusters, sources.access, call.reporting)
         call.show(_plain(steps), lambda: _result(steps, written))
     conflicts = [key_text(step.key) for step in steps if step.action is KeyAction.CONFLICT]
     if conflicts:

@@ -1,9 +1,12 @@
 """The text of `backstay report`: one sentence, the promises, and what went wrong."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
+from backstay.backups.agent.audit import Reader
 from backstay.backups.agent.report import Event, Report
 from backstay.backups.agent.report_summary import (
+    action_text,
+    audit_limits,
     caveats,
     event_text,
     incidents_text,
@@ -43,6 +46,7 @@ def _cluster_text(report: Report, *, verbose: bool) -> str:
     if report.events:
         header = (Cell("FROM", "FROM (UTC)"), "TO", "WHAT")
         parts.append(columns(header, [_event_row(event, report) for event in report.events]))
+    parts += _audit_parts(report)
     if verbose and report.entries:
         rows = [
             (time_cell(entry.time), entry.kind.value, entry.host, entry.repository, entry.subject, entry.result)
@@ -50,6 +54,23 @@ def _cluster_text(report: Report, *, verbose: bool) -> str:
         ]
         parts.append(columns((Cell("TIME", "TIME (UTC)"), "ENTRY", "HOST", "REPOSITORY", "ID", "RESULT"), rows))
     return "\n\n".join(parts)
+
+
+def _audit_parts(report: Report) -> Iterator[str]:
+    if report.readers:
+        header = ("COULD READ", "ROLE", Cell("FROM", "FROM (UTC)"), "UNTIL", "IN", "KEY")
+        rows = list(map(_reader_row, report.readers))
+        yield columns(header, rows, optional=("KEY",))
+    if report.actions:
+        done = [(time_cell(action.time), action.actor, action_text(action)) for action in report.actions]
+        yield columns((Cell("TIME", "TIME (UTC)"), "BY", "ACTION"), done)
+    none = () if report.actions else ("No key change or operator action is recorded.",)
+    yield paragraph(printable(" ".join((*none, *audit_limits(report)))))
+
+
+def _reader_row(reader: Reader) -> Sequence[object]:
+    until = "now" if reader.until is None else time_cell(reader.until)
+    return reader.name, reader.role, time_cell(reader.since), until, ", ".join(reader.repositories), reader.key
 
 
 def _event_row(event: Event, report: Report) -> Sequence[object]:

@@ -212,6 +212,10 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
         yield "Timer", f"{note.evidence}; {note.remedy}"
     if cluster.etcd is not None:
         yield "etcd", cluster.etcd.summary(cluster.now)
+    if cluster.defragmentation:
+        yield "Defragment", cluster.defragmentation
+    if cluster.is_silenced and (silence := cluster.silence) is not None:
+        yield "Silence", f"until {moment(silence.until)}, set by {silence.user} on {silence.host}: {silence.reason}"
     if cluster.has_alert is False and cluster.retired is None:
         yield "Alerts", NO_ALERT
 

@@ -6,6 +6,7 @@ from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.status import ClusterStatus, CopyStatus
 from backstay.cli.output.deletions import summary_plain
 from backstay.cli.output.findings import findings_plain
+from backstay.repository.notes.silence import Silence
 lazy from backstay.cli.output.backups import time_plain
 lazy from backstay.cli.output.json_yaml import Plain
 
@@ -41,11 +42,24 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
         "findings": findings_plain(cluster.findings),
         "etcd": None if cluster.etcd is None else _etcd_plain(cluster.etcd),
         "deletions": summary_plain(cluster.deletions),
+        "defragmentation": cluster.defragmentation or None,
+        "silence": silence_plain(cluster.silence) if cluster.silence and cluster.is_silenced else None,
         "has_alert": cluster.has_alert,
         "undelivered_alerts": [
             {"receiver": one.receiver, "time": time_plain(one.time), "why": one.why} for one in cluster.undelivered
         ],
         "exit_status": int(cluster.exit_status),
+    }
+
+
+def silence_plain(silence: Silence) -> dict[str, Plain]:
+    """Return the fields of a silence."""
+    return {
+        "since": time_plain(silence.time),
+        "until": time_plain(silence.until),
+        "reason": silence.reason,
+        "user": silence.user,
+        "host": silence.host,
     }
 
 

@@ -589,7 +589,7 @@ class Defragment(Step):
     def apply(self, machine: Machine) -> None:
         planned = online.plan_round(machine.cluster, machine.clock)
         for turn in planned.turns:
-            online.take_turn(machine.cluster, planned, turn, machine.clock)
+            online.take_turn(machine.cluster, turn, machine.clock)
         online.disarm(machine.cluster, machine.clock)
 
 

@@ -53,6 +53,8 @@ from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.snapshot.hash_history import read_differences
 from backstay.telemetry import Reporter
+from backstay.text.times import moment_text
+lazy from backstay.backups.agent.last_defragmentation import read_last_defragmentation
 lazy from backstay.backups.deploy.systemd_install import UNITS
 lazy from backstay.findings.backup_contents import KEYS_CHANGED
 lazy from backstay.findings.doctor_host import PKI_NOT_RESTORED
@@ -179,9 +181,18 @@ def cluster_status(
         status,
         findings=(*status.findings, *([] if timer is None else [timer]), *lockout),
         config=wiring.config,
+        defragmentation=_defragmentation(cluster, wiring.access.state_directory, now),
         has_alert=bool(receivers or unresolved) if wiring.access.configuration is not None else None,
         undelivered=tuple(read_undelivered(wiring.access.state_directory, receivers)),
     )
+
+
+def _defragmentation(cluster: Cluster, state: Path, now: datetime) -> str:
+    if cluster.defragment is None:
+        return ""
+    upcoming = f"next on {moment_text(cluster.defragment.after(now), now)} UTC"
+    last = read_last_defragmentation(state, cluster.name)
+    return upcoming if last.start is None else f"{moment_text(last.start, now)} UTC: {last.summary}; {upcoming}"
 
 
 def _etcd_health(cluster: Cluster, state: Path) -> EtcdHealth | None:

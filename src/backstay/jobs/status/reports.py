@@ -78,6 +78,7 @@ def repository_reports(
         return [report for name in names for report in configured_reports([named.file], name, period, access, reporter)]
     with opened_repository(location, access, reporter, reads_only_new=True) as repository:
         state = state_of(access, repository)
+        unrecorded = Record(trust_history=tuple(repository.trust_history))
         records = {
             name: _own_record(repository, record, state, name)
             for name, record in read_records(repository).items()
@@ -101,7 +102,7 @@ def repository_reports(
     if cluster and not statuses:
         raise errors.PointNotFound(f"the repository has no backup of a cluster called `{cluster}`", where=location)
     return [
-        make_report(status, {location: records.get(status.cluster, Record())}, period.since, until=period.until)
+        make_report(status, {location: records.get(status.cluster, unrecorded)}, period.since, until=period.until)
         for status in statuses
     ]
 
@@ -135,7 +136,8 @@ def _read(copy: ConfiguredCopy, now: datetime) -> _Reading:
 
 
 def _own_record(repository: Repository, record: Record, state: WriterState, cluster: str) -> Record:
-    return without_spares(repository, record, [last.id for last in state.last_backups(cluster).read()[-1:]])
+    own = without_spares(repository, record, [last.id for last in state.last_backups(cluster).read()[-1:]])
+    return replace(own, trust_history=tuple(repository.trust_history))
 
 
 def _glance(repository: Repository, cluster: str, record: Record, now: datetime) -> CopyState:

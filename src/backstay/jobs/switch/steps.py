@@ -22,10 +22,13 @@ from backstay.backups.create.host_state import StateOfCopy
 from backstay.blobs.interface import BlobStore
 from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
+from backstay.jobs.backup.audit_record import NOT_RECORDED, operator_name
 from backstay.jobs.switch.configuration import Move, revalidate, timer_credentials, write_location
 from backstay.repository import object_names
 from backstay.repository.notes.forwarding import put_forwarding, read_forwarding, remove_forwarding
 from backstay.repository.notes.turns import TurnNotes
+from backstay.repository.record.entries import Entry, Kind
+from backstay.repository.record.events import record
 from backstay.repository.repository import Repository
 from backstay.repository.trust.rewrap import RewrapPlan, plan_rewrap, rewrap, slot_names
 from backstay.repository.trust.update import hosts_with_backups
@@ -101,6 +104,8 @@ class Switch:
             for one in credentials:
                 one.save(self._reporter)
         own = self._signing_key()
+        if not self._move.is_done:
+            self._record_move(report.target, own)
         writers = (writer for writer in report.target.trust.writers if writer.revoked is None)
         return SwitchReport(
             copy=replace(report, plan=_total(self._copy.plans)),
@@ -112,6 +117,21 @@ class Switch:
             backup_hosts=self._backup_hosts(report),
             other_hosts=[writer.label for writer in writers if own is None or writer.key != own.public],
         )
+
+    def _record_move(self, target: Repository, key: SigningKey | None) -> None:
+        entry = Entry(
+            kind=Kind.MOVE,
+            time=SystemClock().now(),
+            user=operator_name(self._access.environment),
+            origin=self._source.store.location,
+            destination=target.store.location,
+        )
+        if key is None:
+            self._reporter.note(f"{NOT_RECORDED}, because this host is not admitted")
+            return
+        for cluster in sorted(self._move.clusters):
+            if not record(target, cluster, [entry], key):
+                self._reporter.warn(f"{NOT_RECORDED} of {cluster}: the entry could not be stored")
 
     def _update(self) -> CopyReport:
         if self._move.is_done:

@@ -30,11 +30,13 @@ from backstay.kube.restore.related_objects import referred_objects
 from backstay.kube.restore.restore import Restore
 from backstay.kube.restore.steps import Action, Plan, Step
 from backstay.kube.safe_access import text
+from backstay.repository.record.entries import OK
 from backstay.resolve.host_root import host_root
 from backstay.resolve.known_keys import KnownKeys
 from backstay.resolve.point_in_time import period_of_opened
 from backstay.telemetry.details import tell_detail
 from backstay.text.escapes import escaped
+lazy from backstay.jobs.undelete.restore_record import record_restore
 
 
 @contextmanager
@@ -159,7 +161,7 @@ class RestoreJob:
         self._prepare(plan)
         self._has_written = plan.changes_cluster
         try:
-            with self._reporter.waiting(f"restoring {len(plan.attempted)} objects"):
+            with self._recorded(plan), self._reporter.waiting(f"restoring {len(plan.attempted)} objects"):
                 self._restore.run(plan)
         except KeyboardInterrupt:
             way_back = advice("\nto undo what was replaced, run `{}`", self.undo_command) if self.undo_command else ""
@@ -183,6 +185,22 @@ class RestoreJob:
         check.require_success(plan)
         self._reminder.close()  # the advice of a remark names another state
         return list(check.remarks(plan))
+
+    @contextmanager
+    def _recorded(self, plan: Plan) -> Iterator[None]:
+        """Add the objects that the block has written to the audit record, also if it fails."""
+        begun = self._caller.clock.now()
+        result = errors.Interrupted.kind.code
+        try:
+            yield
+            result = errors.RestoreIncomplete.kind.code if any(step.problem for step in plan.attempted) else OK
+        except errors.BackstayError as problem:
+            result = problem.kind.code
+            raise
+        finally:
+            if plan.changes_cluster:
+                written = sum(step.is_done for step in plan.attempted)
+                record_restore(self._request, written, result, begun, self._reporter)
 
     def _choose_state(self, opened: ExitStack) -> ChosenState:
         if self._request.missing_in is not None:

@@ -30,6 +30,11 @@ class Kind(Enum):
     RECOVERY = "recovery"
     DELETION = "deletion"
     VERDICT = "verdict"
+    DEFRAGMENTATION = "defragmentation"
+    MOVE = "move"
+    OBJECT_RESTORE = "object-restore"
+    KEY_RESTORE = "key-restore"
+    SILENCE = "silence"
 
 
 class RepositoryRpo(NamedTuple):
@@ -97,6 +102,18 @@ class Entry:
     """Of a verdict: when a change to etcd's users or roles was noticed, if no backup contains it yet."""
     auth_saved: datetime | None = None
     """Of such a verdict: the last time at which etcd still had the saved users and roles, if it is known."""
+    user: str = ""
+    """Of an operator's action: the login name of the operator. It is empty for a scheduled action."""
+    count: int | None = None
+    """Of a restore: the number of objects or etcd keys that were written. Of a defragmentation: the number of members."""
+    until: datetime | None = None
+    """Of a silence: its end. An entry without it ends a silence early."""
+    reason: str = ""
+    """Of a silence: the reason that the operator gave."""
+    origin: str = ""
+    """Of a move: the old location."""
+    destination: str = ""
+    """Of a move: the new location."""
 
 
 def retirement(time: datetime, new_name: str = "") -> Entry:

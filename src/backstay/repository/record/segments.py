@@ -15,7 +15,7 @@ import json
 import logging
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple
 
@@ -28,6 +28,7 @@ from backstay.repository.lineage.catalogue import DAMAGE
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.record.entries import Entry, Kind, decode_entry, encode_entry
 from backstay.repository.repository import Repository
+from backstay.repository.trust.documents import Trust
 
 _log = logging.getLogger(__name__)
 MERGED_AT_ONCE = 4
@@ -44,6 +45,8 @@ class Record:
 
     entries: tuple[Entry, ...] = ()
     lost: int = 0
+    trust_history: tuple[Trust, ...] = field(default=(), compare=False)
+    """The trust documents of the repository, oldest first, which only the audit report adds."""
 
 
 class _File(NamedTuple):

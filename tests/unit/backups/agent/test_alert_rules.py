@@ -34,7 +34,7 @@ def rules_without_words(directory: Path) -> Path:
     """The rules as they are but for their annotations, which promtool would compare too."""
     rules = yaml.safe_load(RULES.read_text())
     for rule in (rule for group in rules["groups"] for rule in group["rules"]):
-        del rule["annotations"]
+        rule.pop("annotations", None)
     path = directory / "rules.yaml"
     path.write_text(yaml.safe_dump(rules))
     return path

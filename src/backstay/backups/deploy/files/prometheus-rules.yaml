@@ -3,10 +3,24 @@
 # silence watch the metrics themselves.
 # A series that ends, because its host is gone, counts for seven more days as it last was: silence is an alarm.
 # A cluster that is given up needs a silence for these days.
+# `backstay silence` defers the alerts about unavailability. Their reference to ALERTS keeps an alert firing that began before it.
 # The label `config` tells clusters of the same name apart. If your targets have a label `cluster`, set `honor_labels: true`.
 groups:
   - name: backstay
     rules:
+      - record: backstay:silenced
+        expr: >-
+          max by (cluster, config) (
+            last_over_time(backstay_silence_end_timestamp_seconds[25h]) > time()
+            and topk by (cluster, config) (1, last_over_time(backstay_silence_set_timestamp_seconds[25h])))
+      # `attempt-failed` and `trouble-open` only summarise their cause, which has a series of its own.
+      - record: backstay:silenced_trouble
+        expr: >-
+          max by (cluster, config, copy, code) (
+            backstay_trouble{code=~"attempt-failed|trouble-open|checks-unfinished|cluster-unavailable|deadline-exceeded|endpoint-unreachable|etcd-crashes|etcd-unstable|host-silent|member-lags|member-unreachable|no-etcd-found|no-healthy-endpoint|no-leader|run-killed|stream-broken"}
+            or backstay_trouble{code=~"archive-behind|archive-failing|archive-stopped|snapshot-stale"}
+            and on (cluster, config) backstay_etcd_trouble{code=~"member-unreachable|no-leader"})
+          and on (cluster, config) backstay:silenced
       - alert: BackstayRPOBreached
         expr: time() - max by (cluster, config) (last_over_time(backstay_last_success_timestamp_seconds[7d])) > on (cluster, config) max by (cluster, config) (last_over_time(backstay_promised_rpo_seconds[7d]))
         labels: {severity: critical}
@@ -20,7 +34,11 @@ groups:
           summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: a backup is overdue and no run has started"
           description: "The timer, its host or its pod is gone. Start `backstay run --once --cluster '{{ $labels.cluster }}'` there."
       - alert: BackstayTimerDead
-        expr: time() - max by (cluster, config, role) (last_over_time(backstay_report_deadline_timestamp_seconds[7d])) > 600
+        expr: >-
+          (time() - max by (cluster, config, role) (last_over_time(backstay_report_deadline_timestamp_seconds[7d])) > 600)
+          unless on (cluster, config, role) (
+            last_over_time(backstay_report_deadline_timestamp_seconds[7d]) and on (cluster, config) backstay:silenced
+            unless on (cluster, config, role) ALERTS{alertname="BackstayTimerDead", alertstate="firing"})
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the next run of the {{ $labels.role }} is more than 10 minutes overdue"
@@ -32,41 +50,65 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: nothing was ever saved"
       - alert: BackstayTrouble
-        expr: max by (cluster, config, copy, code) (backstay_trouble) > 0
+        expr: >-
+          (max by (cluster, config, copy, code) (backstay_trouble) > 0)
+          unless on (cluster, config, copy, code) (
+            backstay:silenced_trouble
+            unless on (cluster, config, copy, code) ALERTS{alertname="BackstayTrouble", alertstate="firing"})
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: a promise does not hold: {{ $labels.code }} {{ $labels.copy }}"
           description: "`backstay status --cluster '{{ $labels.cluster }}'` has the details and the next step."
       - alert: BackstayEtcdTrouble
-        expr: max by (cluster, config, code) (backstay_etcd_trouble) > 0
+        expr: >-
+          (max by (cluster, config, code) (backstay_etcd_trouble) > 0)
+          unless on (cluster, config, code) (
+            backstay_etcd_trouble{code=~"checks-unfinished|cluster-unavailable|deadline-exceeded|endpoint-unreachable|etcd-crashes|etcd-unstable|host-silent|member-lags|member-unreachable|no-etcd-found|no-healthy-endpoint|no-leader|run-killed|stream-broken"} and on (cluster, config) backstay:silenced
+            unless on (cluster, config, code) ALERTS{alertname="BackstayEtcdTrouble", alertstate="firing"})
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: etcd needs attention: {{ $labels.code }}"
           description: "`backstay status --cluster '{{ $labels.cluster }}'` has the details and the next step."
       - alert: BackstaySilent
-        expr: absent(backstay_last_run_timestamp_seconds)
+        expr: >-
+          absent(backstay_last_run_timestamp_seconds)
+          unless on () (
+            count(backstay:silenced) >= count(count by (cluster, config) (last_over_time(backstay_last_run_timestamp_seconds[7d])))
+            unless on () ALERTS{alertname="BackstaySilent", alertstate="firing"})
         for: 15m
         labels: {severity: critical}
         annotations:
           summary: "no cluster says anything of its backups"
           description: "No agent runs, or nobody collects what it writes: see `metrics_dir` and `push_to` in backstay.toml."
       - alert: BackstayHostSilent
-        expr: max by (cluster, config, role) (last_over_time(backstay_last_run_timestamp_seconds[7d])) unless on (cluster, config, role) backstay_last_run_timestamp_seconds
+        expr: >-
+          (max by (cluster, config, role) (last_over_time(backstay_last_run_timestamp_seconds[7d])) unless on (cluster, config, role) backstay_last_run_timestamp_seconds)
+          unless on (cluster, config, role) (
+            last_over_time(backstay_last_run_timestamp_seconds[7d]) and on (cluster, config) backstay:silenced
+            unless on (cluster, config, role) ALERTS{alertname="BackstayHostSilent", alertstate="firing"})
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the {{ $labels.role }} says nothing any more"
           description: "Its host, its exporter or its timer is gone."
       - alert: BackstayClusterUnreadable
-        expr: backstay_source_up == 0 and on (cluster, config) backstay_trouble{code="attempt-failed"}
+        expr: >-
+          (backstay_source_up == 0 and on (cluster, config) backstay_trouble{code="attempt-failed"})
+          unless on (cluster, config) (
+            backstay:silenced
+            unless on (cluster, config) ALERTS{alertname="BackstayClusterUnreadable", alertstate="firing"})
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the cluster could not be read"
           description: "Runs try again by themselves. `backstay doctor` on a control plane names the cause."
       - alert: BackstayCopyDown
-        expr: backstay_copy_up == 0 and on (cluster, config, copy) backstay_trouble{code="attempt-failed"}
+        expr: >-
+          (backstay_copy_up == 0 and on (cluster, config, copy) backstay_trouble{code="attempt-failed"})
+          unless on (cluster, config, copy) (
+            backstay_copy_up and on (cluster, config) backstay_source_up == 0 and on (cluster, config) backstay:silenced
+            unless on (cluster, config, copy) ALERTS{alertname="BackstayCopyDown", alertstate="firing"})
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -108,7 +150,11 @@ groups:
           summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: many backups of {{ $labels.copy }} have disappeared"
           description: "Retention deletes at most a fifth at a time. Run `backstay check REPO` and `backstay list REPO --expired`."
       - alert: BackstayArchiveBehind
-        expr: max by (cluster, config, copy) (backstay_trouble{code=~"archive-behind|archive-failing"})
+        expr: >-
+          (max by (cluster, config, copy) (backstay_trouble{code=~"archive-behind|archive-failing"}))
+          unless on (cluster, config, copy) (
+            backstay:silenced_trouble{code=~"archive-behind|archive-failing"}
+            unless on (cluster, config, copy) ALERTS{alertname="BackstayArchiveBehind", alertstate="firing"})
         for: 10m
         labels: {severity: warning}
         annotations:

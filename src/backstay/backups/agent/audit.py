@@ -1,0 +1,157 @@
+"""The part of the audit report about people: who could read the backups and when, and what operators have done. Pure.
+
+Access and key changes come from the trust documents, which the recovery kit signs. Other actions come from the record.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from itertools import pairwise
+from typing import NamedTuple
+
+from backstay.repository.record.entries import OK, Entry, Kind
+from backstay.repository.trust.documents import Trust, TrustedRecipient
+from backstay.text.plural import counted
+
+ACTION_KINDS = (Kind.DEFRAGMENTATION, Kind.MOVE, Kind.OBJECT_RESTORE, Kind.KEY_RESTORE, Kind.SILENCE)
+KEY_CHANGE = "key-change"
+RECIPIENT = "recipient"
+HOST = "host"
+UNENCRYPTED = "unencrypted"
+COVERAGE = "Operator actions are recorded only if they were run on an admitted host."
+
+
+class Reader(NamedTuple):
+    """Somebody who could read the backups in `repositories` from `since` to `until`, which is None if they still can.
+
+    A recipient can decrypt the backups. A host can decrypt only the recent ones that it has written.
+    """
+
+    name: str
+    role: str
+    key: str
+    since: datetime
+    until: datetime | None = None
+    repositories: tuple[str, ...] = ()
+
+
+class Action(NamedTuple):
+    """Something that an operator or a schedule has done. `kind` is `KEY_CHANGE` or the kind of an entry."""
+
+    time: datetime
+    kind: str
+    text: str
+    repositories: tuple[str, ...] = ()
+    host: str = ""
+    user: str = ""
+    number: int | None = None
+    result: str = OK
+
+    @property
+    def actor(self) -> str:
+        """Who has done it. A trust document does not record who used the recovery kit."""
+        if self.kind == KEY_CHANGE:
+            return "recovery kit"
+        return f"{self.user or 'schedule'} on {self.host}"
+
+
+def readers(histories: Mapping[str, Sequence[Trust]], since: datetime, until: datetime) -> list[Reader]:
+    """Return everyone who had access during the period. `histories` has the trust documents of each repository, oldest first."""
+    merged: dict[tuple[object, ...], Reader] = {}
+    for name, history in histories.items():
+        for reader in _readers_of(history):
+            if reader.since <= until and (reader.until is None or reader.until >= since):
+                key = (reader.name, reader.role, reader.key, _minute(reader.since), _minute(reader.until))
+                known = merged.get(key, reader)
+                merged[key] = known._replace(repositories=(*known.repositories, name))
+    return sorted(merged.values(), key=lambda reader: (reader.role == HOST, reader.since, reader.name))
+
+
+def actions(
+    histories: Mapping[str, Sequence[Trust]], entries: Iterable[Entry], since: datetime, until: datetime
+) -> list[Action]:
+    """Return the key changes and recorded actions of the period, oldest first. What several repositories have is listed once."""
+    changes = (
+        (name, Action(after.time, KEY_CHANGE, _change_text(before, after)))
+        for name, history in histories.items()
+        for before, after in pairwise(history)
+    )
+    recorded = ((entry.repository, _action_of(entry)) for entry in entries if entry.kind in ACTION_KINDS)
+    merged: dict[Action, Action] = {}
+    for name, action in (*changes, *recorded):
+        if since <= action.time <= until:
+            key = action._replace(time=_minute(action.time) or action.time) if action.kind == KEY_CHANGE else action
+            if key in merged and name in merged[key].repositories:  # the same change twice within a minute
+                key = action
+            known = merged.get(key, action)
+            merged[key] = known._replace(repositories=(*known.repositories, name))
+    return sorted(merged.values(), key=lambda action: action.time)
+
+
+def _minute(time: datetime | None) -> datetime | None:
+    """One command changes the repositories one after the other."""
+    return time and time.replace(second=0, microsecond=0)
+
+
+def _readers_of(history: Sequence[Trust]) -> Iterator[Reader]:
+    present: dict[tuple[str, str], Reader] = {}
+    for trust in history:
+        listed = {(reader.role, reader.key): reader for reader in _listed(trust)}
+        for key in [key for key in present if key not in listed]:
+            yield present.pop(key)._replace(until=trust.time)
+        present = listed | present
+    yield from present.values()
+
+
+def _listed(trust: Trust) -> Iterator[Reader]:
+    if not trust.recipients:
+        yield Reader("anyone with access to the storage", UNENCRYPTED, "", trust.time)
+    yield from (Reader(recipient.label, RECIPIENT, recipient.id, trust.time) for recipient in trust.recipients)
+    yield from (Reader(one.label, HOST, one.key[:16], trust.time) for one in trust.writers if one.revoked is None)
+
+
+def _change_text(before: Trust, after: Trust) -> str:
+    changes = ["the recovery kit was replaced"] if after.root != before.root else []
+    changes += _recipient_changes(before.recipients, after.recipients)
+    for writer in after.writers:
+        earlier = before.writer(writer.key)
+        was_admitted = earlier is not None and earlier.revoked is None
+        if was_admitted != (writer.revoked is None):
+            changes.append(f"host {writer.label} was {'revoked' if was_admitted else 'admitted'}")
+        elif earlier is not None and earlier.maintains != writer.maintains:
+            changes.append(f"host {writer.label} may {'now' if writer.maintains else 'no longer'} delete backups")
+    if after.format != before.format:
+        changes.append(f"the repository was upgraded to format {after.format}")
+    return "; ".join(changes) or "the hosts' encryption keys were rotated"
+
+
+def _recipient_changes(before: Sequence[TrustedRecipient], after: Sequence[TrustedRecipient]) -> Iterator[str]:
+    removed = [one.label for one in before if all(one.id != other.id for other in after)]
+    added = [one.label for one in after if all(one.id != other.id for other in before)]
+    for label in added:
+        yield f"the key of recipient {label} was replaced" if label in removed else f"recipient {label} was added"
+    yield from (f"recipient {label} was removed" for label in removed if label not in added)
+
+
+def _action_of(entry: Entry) -> Action:
+    text = _entry_text(entry)
+    if entry.result != OK:
+        attempt = "a defragmentation" if entry.kind is Kind.DEFRAGMENTATION else "a restore"
+        text = f"{text}, but did not complete ({entry.result})" if entry.count else f"{attempt} failed ({entry.result})"
+    return Action(entry.time, entry.kind.value, text, (), entry.host, entry.user, entry.count, entry.result)
+
+
+def _entry_text(entry: Entry) -> str:
+    count = entry.count or 0
+    match entry.kind:
+        case Kind.DEFRAGMENTATION:
+            return f"defragmented {counted(count, 'member')}"
+        case Kind.OBJECT_RESTORE:
+            return f"restored {counted(count, 'Kubernetes object')}"
+        case Kind.KEY_RESTORE:
+            return f"restored {counted(count, 'etcd key')}"
+        case Kind.MOVE:
+            return f"moved the repository from {entry.origin} to {entry.destination}"
+        case _ if entry.until is not None:
+            return f"silenced alerts until {entry.until:%Y-%m-%d %H:%M} UTC: {entry.reason}"
+        case _:
+            return "ended the silence"

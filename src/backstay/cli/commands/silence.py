@@ -1,0 +1,109 @@
+"""`backstay silence`: defer the availability alerts of a cluster during planned maintenance."""
+
+from datetime import timedelta
+
+import click
+
+from backstay import errors
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.repository import repository_options
+from backstay.cli.options.shared import switch_option
+from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.status_fields import silence_plain
+from backstay.cli.output.times import moment
+from backstay.config.parser import load
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import OWN, options, suggest
+from backstay.jobs.backup.audit_record import operator_name
+from backstay.jobs.backup.new_silence import SilenceResult, set_silence, silenced_repositories
+from backstay.repository.notes.silence import LONGEST, Silence
+from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import named_cluster
+from backstay.text.durations import InvalidLength, read_length
+from backstay.text.plural import enumerated
+
+_LONGEST_REASON = 200
+
+
+@own_command(
+    examples="""
+    sudo backstay silence --for 2h --reason "upgrade to Kubernetes 1.35"
+    sudo backstay silence --end
+    """,
+    changes=True,
+)
+@click.option("--for", "length", default="", metavar="PERIOD", help="How long the silence lasts, at most 24h.")
+@click.option(
+    "--reason", default="", metavar="TEXT", help="Why alerts are muted. Anyone who can read the storage can read this."
+)
+@switch_option("--end", help="End the silence now.")
+@click.option("--cluster", default="", metavar="NAME", help="The cluster, if backstay.toml has several.")
+@repository_options
+def command(call: Call, *, length: str, reason: str, end: bool, cluster: str, access: Access) -> ExitStatus:
+    """Mute the availability alerts of a cluster during planned maintenance, on all its hosts and in the shipped Prometheus rules.
+
+    Backups continue. Data loss, deleted namespaces, storage failures and an exceeded RPO are still alerted, and open alerts stay
+    open. A problem that outlasts the silence is alerted when it ends. A new silence replaces the previous one.
+
+    The silence is a signed note in the repositories, so this host must be admitted. The exit status is 3 if a repository did not
+    accept the note. An external heartbeat check, such as Healthchecks, must be paused separately.
+    """
+    duration = _duration(length, reason, end=end)
+    file = access.configuration_file()
+    configuration = load(file)
+    chosen = named_cluster(configuration, cluster, file)
+    access = access.of(configuration)
+    now = call.now()
+    silence = Silence(now, now + duration, reason.strip(), operator_name(call.environment))
+    if call.dry_run:
+        result = SilenceResult(silence, [copy.name for copy in silenced_repositories(chosen, access)], {})
+    else:
+        result = set_silence(configuration, chosen, silence, access, call.reporting)
+    for name, problem in result.failures.items():
+        call.reporting.warn(f"{name} does not have the note: {problem}", code=problem.kind.code)
+    plain = {
+        "cluster": chosen.name,
+        **silence_plain(result.silence),
+        "repositories": list(result.stored),
+        "missing_in": list(result.failures),
+    }
+    call.show(plain, lambda: _text(chosen.name, result, cluster, is_dry_run=bool(call.dry_run)))
+    return ExitStatus.OK if result.is_published and not result.failures else ExitStatus.WARNINGS
+
+
+def _duration(length: str, reason: str, *, end: bool) -> timedelta:
+    """Return the length of the new silence, which is zero with --end. Raises `Usage`."""
+    if end == bool(length):
+        raise errors.Usage(
+            "specify either --for to begin a silence, or --end to end it",
+            next_step="for example, add --for 2h --reason upgrade",
+        )
+    if len(reason) > _LONGEST_REASON or not reason.isprintable() or not (end or reason.strip()):
+        raise errors.Usage(f"--reason must be one line of 1 to {_LONGEST_REASON} characters")
+    if end:
+        return timedelta()
+    try:
+        seconds = read_length(length).seconds
+    except InvalidLength as problem:
+        raise errors.Usage(problem.reason, where="--for", next_step=problem.hint) from problem
+    if seconds is None or seconds > LONGEST.total_seconds():
+        raise errors.Usage(
+            "a silence lasts at most 24 hours",
+            where="--for",
+            next_step="set another one if the maintenance takes longer",
+        )
+    return timedelta(seconds=seconds)
+
+
+def _text(name: str, result: SilenceResult, typed_cluster: str, *, is_dry_run: bool) -> str:
+    until = result.silence.until
+    if until == result.silence.time:
+        verb = "would end" if is_dry_run else "has ended"
+        return paragraph(f"Any silence of {name} {verb}. The next run alerts the problems that remain.")
+    end = suggest(OWN, "sudo backstay silence --end{}", options("--cluster", [typed_cluster] if typed_cluster else []))
+    sentences = (
+        f"The availability alerts of {name} {'would be' if is_dry_run else 'are'} muted until {moment(until)} "
+        f"(noted in {enumerated(result.stored)}). Backups continue, and data loss and an exceeded RPO are still alerted.",
+        "If you use an external heartbeat check, pause it separately.",
+    )
+    return "\n".join((*map(paragraph, sentences), f"To end the silence early, run `{end}`"))

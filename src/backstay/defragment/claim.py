@@ -1,0 +1,45 @@
+"""The etcd key with which exactly one host claims a scheduled round, and tells the other hosts that it has succeeded.
+
+The key has a lease, so that it disappears after the period in which the round may start.
+"""
+
+from datetime import datetime, timedelta
+from enum import Enum, auto
+
+from backstay.etcd.client import Client
+from backstay.etcd.messages.transactions import Compare, Operation
+
+PREFIX = b"/backstay/defragmentation/"
+_BEGUN = b"begun"
+_DONE = b"done"
+
+
+class Claim(Enum):
+    """The result of an attempt to claim a round."""
+
+    OWN = auto()
+    TAKEN = auto()
+    """Another host is running the round, or has failed."""
+    DONE = auto()
+
+
+def claim_round(client: Client, start: datetime, lifetime: timedelta) -> Claim:
+    """Claim the round that is scheduled for `start`. Raises the errors of the client."""
+    key = _key(start)
+    if found := client.kv.range(key).items:
+        return Claim.DONE if found[0].value == _DONE else Claim.TAKEN
+    lease = client.lease.grant(round(lifetime.total_seconds())).lease_id
+    if client.kv.txn((Compare.version(key, "=", 0),), (Operation.put(key, _BEGUN, lease=lease),)).succeeded:
+        return Claim.OWN
+    client.lease.revoke(lease)
+    return Claim.TAKEN
+
+
+def mark_done(client: Client, start: datetime) -> None:
+    """Record that the round has succeeded, unless its claim has expired. Raises the errors of the client."""
+    key = _key(start)
+    client.kv.txn((Compare.version(key, ">", 0),), (Operation.put(key, _DONE, ignore_lease=True),))
+
+
+def _key(start: datetime) -> bytes:
+    return PREFIX + b"%d" % start.timestamp()

@@ -1,0 +1,83 @@
+"""Decides when a scheduled defragmentation starts, which members it skips, and whether the leader hands over first. Pure."""
+
+from datetime import timedelta
+from enum import Enum
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.defragment.plan import Round, Turn
+from backstay.errors.suggest import advice
+
+HEAD_START = timedelta(minutes=5)
+"""How long the other hosts leave a round to the leader's host, which is the only one that knows the leader's disk."""
+LEAST_RECLAIMED_BYTES = 10_000_000
+BUSY_WRITES_PER_SECOND = 30
+_QUORUM_WITHOUT_ONE = 3
+
+
+class Rules(NamedTuple):
+    """The settings of a scheduled round. `threshold` is the share of a database that must be unused."""
+
+    threshold: float
+    accepts_pause: bool
+
+
+class DiskSpace(Enum):
+    """Whether a member's disk has space for the copy of its database."""
+
+    ENOUGH = "enough"
+    LACKING = "lacking"
+    UNKNOWN = "unknown"
+
+
+class Skip(Enum):
+    """The reason why a scheduled round skips a member."""
+
+    LITTLE_TO_RECLAIM = "it has little reclaimable space"
+    NO_SPACE = "its disk does not have enough space for a copy of its database"
+    UNKNOWN_DISK = "this host cannot check its disk space, and no other member can take over as the leader"
+
+
+def require_safe(planned: Round, rules: Rules) -> None:
+    """Raise `DefragmentRefused` if an unattended round could cost the quorum. `round_of` has checked the members' health."""
+    if planned.has_alarm:
+        raise errors.DefragmentRefused(
+            "cannot defragment the cluster on a schedule while etcd has an alarm",
+            next_step=advice("run `sudo backstay doctor`, which explains the alarm"),
+        )
+    if len(planned.turns) < _QUORUM_WITHOUT_ONE and not rules.accepts_pause:
+        raise errors.DefragmentRefused(
+            "cannot defragment the cluster on a schedule, because it has fewer than three voting members",
+            why="etcd would be unavailable while a member is being defragmented",
+            next_step="to accept that pause, add `defragment_accept_pause = true` to the cluster in backstay.toml",
+        )
+
+
+def is_worthwhile(turn: Turn, rules: Rules) -> bool:
+    """Check whether a member has enough reclaimable space to justify its pause."""
+    return turn.size - turn.in_use >= max(LEAST_RECLAIMED_BYTES, rules.threshold * turn.size)
+
+
+def reason_to_skip(turn: Turn, space: DiskSpace, rules: Rules, *, members: int) -> Skip | None:
+    """Return why a scheduled round skips a member of a cluster with this number of `members`, or None if it does not."""
+    if not is_worthwhile(turn, rules):
+        return Skip.LITTLE_TO_RECLAIM
+    if space is DiskSpace.LACKING:
+        return Skip.NO_SPACE
+    if space is DiskSpace.UNKNOWN and members == 1:
+        return Skip.UNKNOWN_DISK
+    return None
+
+
+def transfers_leadership(writes_per_second: float, *, must_follow: bool) -> bool:
+    """Check whether the leader hands over before its turn.
+
+    During a transfer, raft drops the writes that followers forward, and their clients time out. That is likely in a busy cluster,
+    whereas a leader that is being defragmented still replicates those writes. So a busy leader stays, unless it `must_follow`.
+    """
+    return must_follow or writes_per_second <= BUSY_WRITES_PER_SECOND
+
+
+def waits_for_leader(age: timedelta, *, leader: DiskSpace, has_local_member: bool) -> bool:
+    """Check whether this host leaves a round that became due `age` ago to the leader's host for now."""
+    return has_local_member and leader is DiskSpace.UNKNOWN and age < HEAD_START

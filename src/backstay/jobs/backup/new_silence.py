@@ -1,0 +1,97 @@
+"""Sets or ends the silence of a cluster: in its repositories, in the audit record, and in this host's metrics."""
+
+from collections.abc import Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.backups.agent.metrics import AGENT, exposition, silence_samples, with_sample
+from backstay.backups.agent.metrics_export import push, update_textfile
+from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.deploy.deployment import metrics_name
+from backstay.backups.deploy.installed_options import installed_options
+from backstay.backups.deploy.systemd_install import UNITS
+from backstay.config.model import Cluster, Configuration
+from backstay.durable import LocalDisk
+from backstay.jobs.backup.audit_record import record_action, repositories_of
+from backstay.jobs.backup.silences import current_silence
+from backstay.repository.notes.silence import Silence, put_silence
+from backstay.repository.record.entries import Entry, Kind
+from backstay.resolve.repositories import Access
+from backstay.runtime.workers import ThreadedWorkers
+from backstay.telemetry import Reporter
+
+_SECONDS = 30.0
+
+
+class SilenceResult(NamedTuple):
+    """The note, the repositories that have `stored` it, and the error of each other one."""
+
+    silence: Silence
+    stored: Sequence[str]
+    failures: Mapping[str, errors.BackstayError]
+    is_published: bool = True
+    """False if this host has metrics that could not be updated."""
+
+
+def silenced_repositories(cluster: Cluster, access: Access) -> list[RepositoryCopy]:
+    """Return the repositories that get the note. Raises `Usage` if there is none."""
+    if copies := repositories_of(cluster, access):
+        return copies
+    raise errors.Usage(
+        f"a silence is stored in the repositories of a cluster, but {cluster.name} is backed up only to plain files",
+        next_step="silence the alerts at their receiver instead",
+    )
+
+
+def set_silence(
+    configuration: Configuration, cluster: Cluster, silence: Silence, access: Access, reporter: Reporter
+) -> SilenceResult:
+    """Store `silence` in every repository that accepts it. Raises the error of the first one if none does."""
+    jobs = {copy.name: partial(_put, copy, silence) for copy in silenced_repositories(cluster, access)}
+    answers = ThreadedWorkers().work(jobs, _SECONDS)
+    stored = {name: answer for name, answer in answers.items() if isinstance(answer, Silence)}
+    failures = {name: answer for name, answer in answers.items() if isinstance(answer, errors.BackstayError)}
+    if not stored:
+        raise next(iter(failures.values()))
+    silence = next(iter(stored.values()))
+    is_published = _publish(configuration, cluster.name, silence, access, reporter)
+    current_silence(
+        cluster, access, silence.time
+    )  # so that the note applies here even if the storage becomes unreachable
+    until = silence.until if silence.until > silence.time else None
+    entry = Entry(kind=Kind.SILENCE, time=silence.time, until=until, reason=silence.reason)
+    record_action(entry, [cluster], access, reporter, skipped=failures)
+    return SilenceResult(silence, list(stored), failures, is_published)
+
+
+def _put(copy: RepositoryCopy, silence: Silence) -> Silence:
+    with copy.opened() as repository:
+        return put_silence(repository, copy.cluster, silence, copy.state_of(repository).signing_key())
+
+
+def _publish(configuration: Configuration, cluster: str, silence: Silence, access: Access, reporter: Reporter) -> bool:
+    """Add the silence to the metrics of the last run, because the host may be switched off before the next one."""
+    samples = silence_samples(cluster, silence)
+
+    def with_silence(text: str) -> str:
+        for sample in samples:
+            text = with_sample(text, sample)
+        return text
+
+    actions = []
+    if directory := installed_options(cluster, access.root / UNITS).metrics_dir or configuration.metrics_dir:
+        file = Path(directory) / metrics_name(cluster, is_maintainer=False)
+        actions.append(partial(update_textfile, LocalDisk(), file, with_silence))
+    if configuration.push_to:
+        group = ("cluster", cluster), ("role", AGENT)
+        actions.append(partial(push, configuration.push_to, group, exposition(samples), replace=False))
+    is_published = True
+    for action in actions:
+        try:
+            action()
+        except errors.BackstayError as problem:
+            reporter.warn(f"Prometheus learns of this only from the next run: {problem}", code=problem.kind.code)
+            is_published = False
+    return is_published

@@ -1,0 +1,94 @@
+"""The silence note, with which `backstay silence` defers the availability alerts of a cluster on all of its hosts.
+
+    silences/<cluster>
+
+Each cluster has one note, which a later one replaces, so that a run needs a single request to read it. Notes are not copied.
+"""
+
+import hashlib
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.blobs.interface import BlobStore, read_all
+from backstay.crypto.signatures import LARGEST_DOCUMENT, SigningKey, read_document, sign_document
+from backstay.repository import object_names
+from backstay.repository.document_fields import open_document, time_text
+from backstay.repository.repository import Repository
+lazy from backstay.repository.notes.note import INVALID, writer
+
+LONGEST = timedelta(hours=24)
+_CLOCK_SKEW = timedelta(minutes=5)
+_KIND = "silence"
+
+
+class Silence(NamedTuple):
+    """A silence that `user` on `host` set at `time`. A note whose `until` equals its `time` ends the previous silence."""
+
+    time: datetime
+    until: datetime
+    reason: str = ""
+    user: str = ""
+    host: str = ""
+
+    def is_valid(self, now: datetime) -> bool:
+        """Check that the note is neither too long nor dated in the future, either of which would exceed the limit of 24 hours."""
+        return self.until - self.time <= LONGEST and self.time <= now + _CLOCK_SKEW
+
+    def is_active(self, now: datetime) -> bool:
+        """Check whether alerts are deferred at `now`."""
+        return self.is_valid(now) and max(now, self.time) < self.until
+
+
+def newest_silence(notes: list[Silence | None], now: datetime) -> Silence | None:
+    """Return the valid note that was set last. Of two that were set at the same time, the shorter one counts."""
+    valid = (note for note in notes if note is not None and note.is_valid(now))
+    return max(valid, key=lambda note: (note.time, note.time - note.until), default=None)
+
+
+def fetch_silence(store: BlobStore, cluster: str) -> bytes:
+    """Return the unverified note, which is empty if there is none. Raises the errors of the storage."""
+    try:
+        return read_all(store, _name(cluster), limit_bytes=LARGEST_DOCUMENT)
+    except errors.BlobNotFound, errors.BlobTooLarge:
+        return b""
+
+
+def verify_silence(repository: Repository, cluster: str, data: bytes) -> Silence | None:
+    """Decode a note. Returns None unless a trusted host has signed it for this repository and cluster."""
+    if not data:
+        return None
+    try:
+        document = read_document(data, _name(cluster))
+        host = writer(repository, document.key)
+        fields = open_document(document.fields, _KIND, _name(cluster), repository.id)
+        if host is None or fields.text("cluster") != cluster:
+            return None
+        return Silence(fields.time("time"), fields.time("until"), fields.text("reason"), fields.text("user"), host)
+    except (errors.RepositoryNewer, *INVALID):
+        return None
+
+
+def read_silence(repository: Repository, cluster: str) -> Silence | None:
+    """Return the verified note of `cluster`, which may have expired. Raises the errors of the storage."""
+    return verify_silence(repository, cluster, fetch_silence(repository.store, cluster))
+
+
+def put_silence(repository: Repository, cluster: str, silence: Silence, key: SigningKey) -> Silence:
+    """Replace the note, and return it as readers will see it. Raises `SigningKeyInvalid`, and the errors of the storage."""
+    fields = {
+        "cluster": cluster,
+        "time": time_text(silence.time),
+        "until": time_text(silence.until),
+        "reason": silence.reason,
+        "user": silence.user,
+    }
+    data = sign_document(repository.head_of(_KIND) | fields, key)
+    if (stored := verify_silence(repository, cluster, data)) is None:
+        raise errors.SigningKeyInvalid("the repository does not trust the signing key of this host")
+    repository.store.put(_name(cluster), data, create_only=False)
+    return stored
+
+
+def _name(cluster: str) -> str:
+    return object_names.SILENCES + hashlib.sha256(cluster.encode()).hexdigest()[:16]
