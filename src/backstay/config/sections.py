@@ -165,10 +165,7 @@ class DocumentReader:
                 (*path, "companion_recipients"),
                 Wrong("`companions` is missing", "both `companions` and `companion_recipients`, or neither", hint),
             )
-        for key in ("defragment_threshold", "defragment_accept_pause"):
-            if key in table and "defragment" not in table:
-                hint = f'add a schedule such as defragment = "0 3 * * 0", or remove `{key}`'
-                self.note((*path, key), Wrong("`defragment` is missing", f"`{key}` only with `defragment`", hint))
+        self._check_defragmentation(path, table)
         tier = tiers.get(fields.pop("tier", ""))
         self._check_retention(path, tier, [repositories.get(name) for name in fields.get("repositories", ())])
         listed = [repositories[name] for name in fields.pop("repositories", ())]
@@ -180,6 +177,12 @@ class DocumentReader:
         if fields.get("defragment"):
             fields["defragment"] = replace(fields["defragment"], zone=tier.zone)
         return Cluster(path[-1], tier=tier, repositories=entries, **fields)
+
+    def _check_defragmentation(self, path: KeyPath, table: Mapping[str, Any]) -> None:
+        for key in ("defragment_threshold", "defragment_accept_pause"):
+            if key in table and "defragment" not in table:
+                hint = f'add a schedule such as defragment = "0 3 * * 0", or remove `{key}`'
+                self.note((*path, key), Wrong("`defragment` is missing", f"`{key}` only with `defragment`", hint))
 
     def _check_retention(self, path: KeyPath, tier: Tier | None, entries: Collection[RepositoryEntry | None]) -> None:
         """Report repositories that delete backups too early, or that wait for a second repository which the cluster lacks."""

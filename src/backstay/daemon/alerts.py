@@ -297,7 +297,7 @@ class Alerts:
     def is_silenced(self) -> bool:
         """Ask the repositories whether a silence is active."""
         now = SystemClock().now()
-        silence = self._configured and current_silence(self._configured, self._access, now)
+        silence = None if self._configured is None else current_silence(self._configured, self._access, now)
         return silence is not None and silence.is_active(now)
 
     def end_switched_off(self, topic: Topic) -> None:

@@ -9,7 +9,7 @@ from backstay.errors.findings import Finding
 from backstay.formats.assessment import Assessment
 from backstay.repository.archive.timeline import ArchiveEnd, Timeline
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.silence import read_silence
+from backstay.repository.notes.silence import Silence, read_silence
 from backstay.repository.notes.verification_results import Fact, newest_by_point
 from backstay.repository.points.name_conflicts import conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
@@ -102,8 +102,14 @@ def build_state(
         recipients=upkeep.recipients if upkeep else frozenset(),
         tested_elsewhere=upkeep.tested_elsewhere if upkeep else frozenset(),
         recent=tuple(recent),
-        silence=read_silence(contents.repository, points[-1].cluster) if contents and points else None,
+        silence=_silence_of(contents),
     )
+
+
+def _silence_of(contents: Contents | None) -> Silence | None:
+    if contents is None or not contents.points:
+        return None
+    return read_silence(contents.repository, contents.points[-1].cluster)
 
 
 def _archive_end(contents: Contents, corrupt: frozenset[str]) -> ArchiveEnd:
