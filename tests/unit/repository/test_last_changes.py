@@ -158,7 +158,7 @@ def _state_and_deletions(day: Day) -> object:
 
 
 def test_cached_batches_are_not_unpacked_and_the_result_is_the_same(
-    cached_day: Day, monkeypatch: pytest.MonkeyPatch
+    cached_day: Day, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     unpacked: list[str] = []
     original = RunReader.proven_frames
@@ -170,6 +170,7 @@ def test_cached_batches_are_not_unpacked_and_the_result_is_the_same(
     monkeypatch.setattr(RunReader, "proven_frames", counted)
     with_cache = _state_and_deletions(cached_day)
     assert 0 < len(unpacked) < 12
+    assert len(list(tmp_path.glob("*/*"))) == 1  # the new entry has replaced the old one
     cached_day.cache = None
     assert with_cache == _state_and_deletions(cached_day)
 

@@ -186,9 +186,12 @@ class BlockFiles:
         block = data[_HASH:]
         if hashlib.sha256(block).digest() == data[:_HASH]:
             return block
-        with contextlib.suppress(OSError):
-            path.unlink()
+        self.remove(key)
         return None
+
+    def remove(self, key: str) -> None:
+        with contextlib.suppress(OSError):
+            self._path(key).unlink()
 
     def write(self, key: str, block: bytes) -> None:
         path = self._path(key)

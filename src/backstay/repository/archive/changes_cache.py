@@ -24,6 +24,8 @@ from backstay.repository.archive.batches import Batch
 from backstay.repository.compression import pack, unpack
 
 _LIMIT_BYTES = 256 << 20
+_BATCHES_PER_ENTRY = 256
+"""One entry is kept for this many batches, so that a week fits into the cache and each earlier state has an entry nearby."""
 _NONCE_BYTES = 12
 _KEY_BYTES = 32
 _PURPOSE = b"backstay/v1 last changes "
@@ -59,10 +61,12 @@ class ChangesCache:
         return None
 
     def add(self, chain: Sequence[Batch], entry: CachedChanges) -> None:
-        """Store the entry for all batches of `chain`."""
+        """Store the entry for all batches of `chain`, and remove the entries that end shortly before it."""
         packed = entry._replace(frames=[(pack(frame), items) for frame, items in entry.frames])
         nonce = os.urandom(_NONCE_BYTES)
         self._files.write(_name(chain[-1]), nonce + _cipher(chain).encrypt(nonce, msgspec.msgpack.encode(packed), None))
+        for batch in chain[len(chain) - len(chain) % _BATCHES_PER_ENTRY : -1]:
+            self._files.remove(_name(batch))
 
 
 def _name(last: Batch) -> str:
