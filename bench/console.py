@@ -28,7 +28,7 @@ from typing import NamedTuple
 from bench import console_inputs, kubernetes_store
 from bench.cells import OURS
 from bench.document import publish
-from bench.measure import memory, processor_seconds, run
+from bench.measure import BenchFailed, memory, processor_seconds, run
 
 MOST_MIB = 300
 MOST_PAGE_BYTES = 300_000
@@ -88,7 +88,8 @@ class Running:
             self._cookie = (answer.getheader("Set-Cookie") or self._cookie).partition(";")[0]
             if answer.status == HTTPStatus.OK or not follows:
                 return body
-            assert answer.status in (HTTPStatus.ACCEPTED, HTTPStatus.SEE_OTHER), (target, answer.status, body[-2000:])
+            if answer.status not in (HTTPStatus.ACCEPTED, HTTPStatus.SEE_OTHER):
+                raise BenchFailed(f"{target}: status {answer.status}\n{body[-2000:]}")
             target = answer.getheader("Location") or target
 
     def _watch_memory(self) -> None:

@@ -98,6 +98,7 @@ def started(directory: Path, clones: int) -> Iterator[Site]:
             client.raw.kv.compact(client.put("compact_rev_key", ""), physical=True)
         site = Site(directory, etcd, Host(directory / "host", etcd.endpoint), clones)
         site.host.environment["XDG_CACHE_HOME"] = str(site.home / "cache")
+        (site.home / "empty").mkdir()
         site.run("snapshot save {old} --endpoints {url}")
         _change(etcd.endpoint)
         for line in ("run --once", "snapshot save {file} --endpoints {url}", "backup", "run --once"):

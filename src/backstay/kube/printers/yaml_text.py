@@ -51,7 +51,7 @@ def _write_collection(value: dict[str, Any] | list[Any], start: str, indent: str
     else:
         entries = _cached_labels(tuple(value)) if len(value) <= _CACHED_KEYS else _labels(tuple(value))
     for key, label in entries:
-        element = value[key]
+        element = value[key]  # type: ignore[index] # `key` is an index if `value` is a list
         if label == _AFTER_LONG_KEY:
             parts += (start, "? ", _string(key, len(indent) + _INDENT, indent))
             start = indent
