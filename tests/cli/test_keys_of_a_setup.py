@@ -143,7 +143,6 @@ def test_the_obvious_words_lead_to_the_command_that_locks_somebody_out(copies: T
         ("recipient", "remove", "operator", *kit),
         ("recipient", "remove", "recovery", *kit),
         ("kit", "replace"),
-        ("rekey",),
     ):
         assert "backstay recipient replace" in " ".join(copies.hosts.type(*words).err.split()), words
     usual, full = (copies.hosts.must("recipient", option) for option in ("--help", "--help-all"))

@@ -271,4 +271,4 @@ def test_snapshot_rotate_follows_max_key_loss(cli: RepositoryCli, etcd: Etcd, gi
         assert cli.run(*rotate, **variables) == 0, cli.err
         client.kv.delete_range(b"/shop/", range_end=b"/shop/8")
     assert cli.run(*rotate, "--quiet", **variables) == (3 if given_by == "nobody" else 0)
-    assert ("from 10 to 2" in cli.err) == (given_by == "nobody")
+    assert ("8 keys were deleted" in cli.err) == (given_by == "nobody")
