@@ -1,5 +1,6 @@
 """The ratios that have targets. All of them compare CPU time on the large store."""
 
+import time
 from collections.abc import Callable
 from functools import partial
 from statistics import median
@@ -13,6 +14,7 @@ from tests.support.harness import peers
 
 _ETCD_RUNS = 3
 """etcd's garbage collector makes single measurements vary widely."""
+_IDLE_SECONDS = 4
 _SHORT_RUNS = 5
 
 
@@ -29,10 +31,18 @@ def _command(name: str, runs: int = 1) -> Callable[[Site], float]:
 
 
 def _in_etcd(read: Callable[[Site], object], site: Site) -> float:
+    """Return etcd's CPU time for one `read`, without the time that an idle etcd would have used meanwhile."""
+    idle, idle_seconds = _etcd_during(site, partial(time.sleep, _IDLE_SECONDS))
+    used, seconds = _etcd_during(site, lambda: [read(site) for _ in range(_ETCD_RUNS)])
+    return (used - idle * seconds / idle_seconds) / _ETCD_RUNS
+
+
+def _etcd_during(site: Site, work: Callable[[], object]) -> tuple[float, float]:
+    """Return etcd's CPU time during `work`, and the duration of `work`."""
+    start = time.monotonic()
     before = site.etcd_seconds()
-    for _ in range(_ETCD_RUNS):
-        read(site)
-    return (site.etcd_seconds() - before) / _ETCD_RUNS
+    work()
+    return site.etcd_seconds() - before, time.monotonic() - start
 
 
 def _one_range_request(site: Site) -> None:

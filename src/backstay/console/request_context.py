@@ -287,7 +287,7 @@ class Visit:
                 if hidden is not None:
                     self.remark(hidden.sentence)
                 self._origin = source.describe()
-                self.is_cheap = len(state.index) <= _FOLLOWED_KEYS
+                self.is_cheap = state.key_count <= _FOLLOWED_KEYS
             yield state
 
     @contextmanager

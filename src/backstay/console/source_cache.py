@@ -73,6 +73,13 @@ class State:
         return Index(source.key_fields(at) if isinstance(source, StoredSource) else source.keys(Selection(), at))
 
     @cached_property
+    def key_count(self) -> int:
+        """The number of keys. A running etcd counts them without sending them."""
+        if self.live is None or "index" in vars(self):
+            return len(self.index)
+        return self.live.count(Selection(), self.objects.settings.at, sizes=False).keys
+
+    @cached_property
     def groups(self) -> Sequence[Group]:
         """The folders of the index, each with the kind and the namespace of its objects."""
         objects, index = self.objects, self.index
@@ -111,7 +118,7 @@ class State:
     @property
     def is_small(self) -> bool:
         """Whether opening the source again takes no time that a visitor notices."""
-        return "index" in vars(self) and len(self.index) <= _FEW_KEYS
+        return ("key_count" in vars(self) or "index" in vars(self)) and self.key_count <= _FEW_KEYS
 
     @property
     def has_objects(self) -> bool:

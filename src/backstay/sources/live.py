@@ -95,6 +95,11 @@ class LiveSource(Closing):
                     size = len(item.value) if sizes else None
                     yield Entry(item.key, item.create_revision, item.mod_revision, item.version, item.lease, size)
 
+    def mod_revisions(self, revision: Revision = NEWEST) -> dict[bytes, int]:
+        """Return the revision of each key's last write. This is cheaper for etcd than `keys`, which also needs the leases."""
+        pages = self._pages(Selection(), revision, keys_only=True)
+        return {item.key: item.mod_revision for page in pages for item in page.items}
+
     def count(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Counts:
         if selection.pattern is None and not sizes:
             ranges = self._ranges(selection)

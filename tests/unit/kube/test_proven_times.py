@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from backstay.kube.history.revisions import revisions_of, without_last_applied
-from backstay.kube.objects import open_objects
+from backstay.kube.objects import open_objects, revision_times
 from backstay.kube.objects.revision_times import Moments, moments_around, revision_at
 from backstay.sources import open_direct
 from backstay.text.values import Revision
@@ -45,6 +45,17 @@ def test_an_old_time_in_a_later_record_dates_no_revision(later: Write, tmp_path:
     with open_objects(open_direct(str(write_store(tmp_path / "a.db", writes)))) as objects:
         assert moments_around(objects, [Revision(5)]) == {5: Moments(at("12:00"), at("12:01"))}
         assert revision_at(objects, datetime(2027, 1, 4, 11, 30, tzinfo=UTC)) == 3
+
+
+@pytest.mark.parametrize("nearby", range(1, 6))
+def test_reading_only_the_nearby_revisions_gives_the_same_times(
+    nearby: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(revision_times, "_NEARBY_REVISIONS", nearby)
+    edit = lease("12:00", "dead")
+    writes = [edit, SECRET, lease("12:00"), SECRET, (SECRET[0], None), edit, lease("12:01")]
+    with open_objects(open_direct(str(write_store(tmp_path / "a.db", writes)))) as objects:
+        assert moments_around(objects, [Revision(6)]) == {6: Moments(at("12:00"), at("12:01"))}
 
 
 def test_the_history_shows_each_change_once_and_no_time_that_a_restore_has_written_again(tmp_path: Path) -> None:

@@ -31,6 +31,7 @@ from backstay.kube.printers.label_selectors import LabelSelector
 from backstay.kube.resources import Resource
 from backstay.kube.safe_access import mapping
 from backstay.kube.values import Head, Identity, JsonObject, KubernetesObject
+from backstay.sources.live import LiveSource
 from backstay.sources.repository.source import RepositorySource
 from backstay.sources.selection import Selection, seek_among
 from backstay.text.values import Revision
@@ -477,8 +478,12 @@ class _LaterState:
 
     def __init__(self, later: Objects) -> None:
         self._later = later
-        entries = later.source.keys(Selection(), later.settings.at, sizes=False)
-        self.versions = {entry.key: entry.mod_revision for entry in entries}
+        source = later.source
+        if isinstance(source, LiveSource):
+            self.versions = source.mod_revisions(later.settings.at)
+        else:
+            entries = source.keys(Selection(), later.settings.at, sizes=False)
+            self.versions = {entry.key: entry.mod_revision for entry in entries}
         _ = later.resources
 
     def __call__(self, obj: KubernetesObject) -> JsonObject | None:

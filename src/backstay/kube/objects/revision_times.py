@@ -11,12 +11,16 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from functools import partial
+from itertools import chain
 from typing import NamedTuple
 
-from backstay.formats.mvcc import Record
+from backstay import errors
+from backstay.formats.mvcc import KeyValue, Record
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.printers.columns import text
 from backstay.kube.values import JsonObject
+from backstay.sources.selection import Selection
+from backstay.sources.source import FIRST
 from backstay.text.values import Revision
 
 _LEASES = "leases.coordination.k8s.io"
@@ -26,6 +30,8 @@ _TIMES = (
     ("metadata", "creationTimestamp"),
 )  # fmt: skip
 _NEVER = "9999"
+_NEARBY_REVISIONS = 5000
+"""A running cluster almost always writes a Lease and an Event within this many revisions."""
 
 
 class Moments(NamedTuple):
@@ -43,19 +49,43 @@ class Moments(NamedTuple):
 def moments_around(objects: Objects, revisions: Iterable[Revision]) -> dict[Revision, Moments]:
     """The times between which each of `revisions` was written.
 
-    Walks all stored revisions of Leases and Events once, but decodes only a few.
+    Reads the Leases and Events from shortly before the first of `revisions`, and decodes only a few.
     """
     wanted = sorted(set(revisions))
     after = dict.fromkeys(wanted, "")
     before: dict[Revision, list[str]] = {revision: [] for revision in wanted}
     for name in _CLOCKS if wanted else ():
-        for clock in _clocks(objects, name):
+        for selection in _selections(objects, name):
+            clock = _ticks(_records_around(objects, selection, wanted[0]), remembers=name == _LEASES)
             for revision, moments in _moments_by(objects, clock, wanted):
                 after[revision] = max(after[revision], moments.after)
                 before[revision].append(moments.before)
     # A clock that is behind another one proves nothing.
     proven = {revision: [time for time in before[revision] if time and time >= after[revision]] for revision in wanted}
     return {revision: Moments(after[revision], min(proven[revision], default="")) for revision in wanted}
+
+
+def _records_around(objects: Objects, selection: Selection, revision: Revision) -> Iterator[Record]:
+    """Return the records of `selection`, starting no later than the last put up to `revision`."""
+    source = objects.source
+    first = Revision(max(revision - _NEARBY_REVISIONS, source.compact_revision + 1))
+    if FIRST < first <= revision:
+        recent = source.records(selection, first)
+        oldest = next((record for record in recent if not record.revision.tombstone), None)
+        if oldest is not None and oldest.revision.main <= revision:
+            return chain([oldest], recent)
+    return source.records(selection)
+
+
+def _previous_lease(objects: Objects, record: Record) -> KeyValue | None:
+    """Return the version of a Lease before `record`, or None if it is not stored or `record` is an Event."""
+    identity = objects.layout.identify(record.item.key)
+    if record.item.version == 1 or identity is None or identity.group_resource != _LEASES:
+        return None
+    try:
+        return objects.source.get(record.item.key, Revision(record.revision.main - 1))
+    except errors.RevisionCompacted:
+        return None
 
 
 def _moments_by(
@@ -68,7 +98,7 @@ def _moments_by(
     for record, previous in clock:
         while waiting and record.revision.main > waiting[0]:
             passed[waiting.popleft()] = _passed_time(objects, last)
-        if passed and (time := _write_time(objects, record, previous)):
+        if passed and (time := _write_time(objects, record, previous or _previous_lease(objects, record))):
             yield from ((revision, Moments(after, time)) for revision, after in passed.items())
             passed.clear()
         if not waiting and not passed:
@@ -98,26 +128,28 @@ class _Tick(NamedTuple):
     """A write of a Lease or an Event, and the version of the same Lease before it, if that is stored."""
 
     record: Record
-    previous: Record | None
+    previous: KeyValue | None
+
+
+def _selections(objects: Objects, name: str) -> Iterable[Selection]:
+    resource = objects.layout.resources.find(name)
+    return () if resource is None else objects.selections(Choice(resource))
 
 
 def _clocks(objects: Objects, name: str) -> Iterator[Iterator[_Tick]]:
-    resource = objects.layout.resources.find(name)
-    if resource is None:
-        return
-    for selection in objects.selections(Choice(resource)):
+    for selection in _selections(objects, name):
         yield _ticks(objects.source.records(selection), remembers=name == _LEASES)
 
 
 def _ticks(records: Iterator[Record], *, remembers: bool) -> Iterator[_Tick]:
-    last: dict[bytes, Record] = {}
+    last: dict[bytes, KeyValue] = {}
     for record in records:
         if record.revision.tombstone:
             last.pop(record.item.key, None)
             continue
         yield _Tick(record, last.get(record.item.key))
         if remembers:
-            last[record.item.key] = record
+            last[record.item.key] = record.item
 
 
 def _next_write_time(objects: Objects, ticks: Sequence[_Tick], index: int) -> str:
@@ -126,13 +158,13 @@ def _next_write_time(objects: Objects, ticks: Sequence[_Tick], index: int) -> st
     return next(filter(None, times), _NEVER)
 
 
-def _write_time(objects: Objects, record: Record, previous: Record | None) -> str:
+def _write_time(objects: Objects, record: Record, previous: KeyValue | None) -> str:
     """When `record` was written; empty if its times may be older."""
     json = objects.decode(record.item).json
     renewed = text(json, "spec", "renewTime")
     if record.item.version == 1:
         return max(_seconds(json, ("metadata", "creationTimestamp")), _seconds(json, ("spec", "renewTime")))
-    if previous is not None and renewed <= text(objects.decode(previous.item).json, "spec", "renewTime"):
+    if previous is not None and renewed <= text(objects.decode(previous).json, "spec", "renewTime"):
         return ""
     return _seconds(json, ("spec", "renewTime"))
 

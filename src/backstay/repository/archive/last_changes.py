@@ -94,8 +94,8 @@ def _read(repository: Repository, batches: Sequence[Batch]) -> LastChanges | Non
     covered = batches[: cached.batches]
     later = batches[cached.batches :]
     reads_at_once = repository.store.features().reads_at_once
-    for call in ahead((batch.reader.authenticate for batch in covered), reads_at_once):
-        call()
+    for authenticate in ahead((batch.reader.authenticate for batch in covered), reads_at_once):
+        authenticate()
     changes = native.extension.LastChanges(min(max(spare_memory(), _LEAST_BYTES), _MOST_BYTES))
     calls = (partial(_frames_of, batch) for batch in reversed(later))
     for call in ahead(calls, min(max(reads_at_once, _LEAST_READERS), _MOST_READERS)):
