@@ -85,7 +85,7 @@ def test_access_key_changes_moves_and_silences_are_reported(hosts: TimerHosts, e
         ("silence", "--for", "1h", "--reason", "upgrade"),
         ("silence", "--end"),
         ("copy", "near", hosts.root / "new", "--switch"),
-        ("recipient", "replace", "--root-key", kit, "--keys", hosts.root / "keys"),
+        ("recipient", "replace", "--root-key", kit, "--keys", hosts.root / "keys", "--yes"),
     ):
         hosts.wait(hours=1)
         said = hosts.type(*words)

@@ -18,9 +18,7 @@ from backstay.backups.agent.problems import Problem, Trouble
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
-from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.findings.backups import DEFRAGMENTATION_FAILED, DEFRAGMENTATION_SKIPPED
 from backstay.repository.record.entries import OK, Entry, Kind
 from backstay.runtime.clock import Clock
 from backstay.text.plural import counted
@@ -30,6 +28,8 @@ lazy from backstay.defragment.online import Defragmented, plan_round, run_round
 lazy from backstay.defragment.plan import Round, Turn
 lazy from backstay.defragment.room import disk_space
 lazy from backstay.defragment.rules import DiskSpace, Rules, Skip, is_worthwhile, require_safe, waits_for_leader
+lazy from backstay.etcd.client import Client
+lazy from backstay.findings.backups import DEFRAGMENTATION_FAILED, DEFRAGMENTATION_SKIPPED
 
 
 class ScheduledDefragmentation:

@@ -7,18 +7,18 @@ from dataclasses import replace
 from functools import partial
 
 from backstay import errors
-from backstay.backups.agent.record_spool import send_entries
-from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.config.model import Cluster
-from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.jobs.backup.destinations import Wiring, promised_to
 from backstay.repository.record.entries import Entry
 from backstay.resolve.configured_backups import clusters_at
 from backstay.resolve.repositories import Access
-from backstay.resolve.signing_keys import signing_keys
-from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import Reporter, SilentReporter
+lazy from backstay.backups.agent.record_spool import send_entries
+lazy from backstay.backups.agent.repository_destination import RepositoryCopy
+lazy from backstay.etcd.client import Client
+lazy from backstay.jobs.backup.destinations import Wiring, promised_to
+lazy from backstay.resolve.signing_keys import signing_keys
+lazy from backstay.runtime.workers import ThreadedWorkers
 
 NOT_RECORDED = "this action is not in the audit record"
 _SECONDS = 20.0

@@ -5,9 +5,6 @@ from contextlib import contextmanager
 from datetime import timedelta
 
 from backstay import errors
-from backstay.backups.agent.alerts import DEFRAGMENTATION, Alarm, alert_file
-from backstay.backups.agent.problems import Trouble
-from backstay.config.parser import load
 from backstay.durable import LocalDisk
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.jobs.backup.audit_record import clusters_of_etcd, record_action
@@ -15,6 +12,9 @@ from backstay.repository.record.entries import OK, Entry, Kind
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import Clock
 from backstay.telemetry import Reporter
+lazy from backstay.backups.agent.alerts import DEFRAGMENTATION, Alarm, alert_file
+lazy from backstay.backups.agent.problems import Trouble
+lazy from backstay.config.parser import load
 
 
 @contextmanager
