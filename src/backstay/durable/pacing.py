@@ -8,15 +8,21 @@ import contextlib
 import fcntl
 import os
 import signal
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from backstay.durable.etcd_disks import is_etcd_disk
 
 STEP_BYTES = 2 << 20
-"""A paced file is synced whenever it has grown by this size."""
+"""The smallest amount by which a paced file grows between two syncs."""
+_LARGEST_STEP_BYTES = 8 << 20
+_SYNC_SECONDS = 0.012
+"""How long one sync may keep the disk busy. etcd's own syncs normally take up to 10 ms."""
 _FREED_BYTES = 8 << 20
 _outages: list[None] = []
+_steps: dict[int, int] = {}
+"""The current step of each device."""
 
 
 @contextlib.contextmanager
@@ -32,6 +38,28 @@ def full_speed() -> Iterator[None]:
 def is_paced(target: Path | int) -> bool:
     """Whether large writes to the directory or file descriptor `target` would stall a running etcd."""
     return not _outages and is_etcd_disk(target)
+
+
+def next_step(step: int, seconds: float) -> int:
+    """Return the size of the next step, after the sync of `step` bytes took `seconds`.
+
+    Much of a sync's duration does not depend on its size, so larger steps are faster overall. A slow sync resets the step.
+    """
+    if seconds > _SYNC_SECONDS:
+        return STEP_BYTES
+    return min(2 * step, _LARGEST_STEP_BYTES) if seconds <= _SYNC_SECONDS / 2 else step
+
+
+def pace(descriptor: int, begin: int, end: int, sync: Callable[[int], None]) -> None:
+    """Call `sync` if the file is on etcd's disk and the write from `begin` to `end` has completed a step."""
+    if not is_paced(descriptor):
+        return
+    device = os.fstat(descriptor).st_dev
+    step = _steps.get(device, STEP_BYTES)
+    if begin // step < end // step:
+        began = time.monotonic()
+        sync(descriptor)
+        _steps[device] = next_step(step, time.monotonic() - began)
 
 
 @contextlib.contextmanager
