@@ -9,6 +9,7 @@ lazy import ctypes
 
 HIGHEST_OOM_SCORE = 1000
 _CLOSE_ON_EXEC = 1
+_RWF_NOWAIT = 8
 
 
 def raise_oom_score() -> None:
@@ -36,6 +37,19 @@ def create_in_memory(name: str) -> int:
 def is_in_memory(descriptor: int) -> bool:
     """Whether the file was made by `create_in_memory`."""
     return os.path.realpath(f"/proc/self/fd/{descriptor}").startswith("/memfd:")
+
+
+def is_in_page_cache(descriptor: int, offset: int) -> bool:
+    """Check whether the byte at `offset` can be read without waiting for the disk. False if the system cannot tell.
+
+    This calls the C library because conda-forge's and uv's builds of Python lack `os.RWF_NOWAIT`.
+    """
+    preadv2 = getattr(ctypes.CDLL(None), "preadv64v2", None)
+    if preadv2 is None:
+        return False
+    byte = ctypes.c_char()
+    vector = (ctypes.c_size_t * 2)(ctypes.addressof(byte), 1)
+    return int(preadv2(descriptor, vector, 1, ctypes.c_int64(offset), _RWF_NOWAIT)) >= 0
 
 
 def available_memory(root: Path = Path("/")) -> int:

@@ -16,7 +16,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.durable import scratch_place
 from backstay.formats.bbolt import Buffer
-from backstay.runtime.memory import is_in_memory
+from backstay.runtime.memory import is_in_memory, is_in_page_cache
 from backstay.snapshot.opened.change_detection import settled, unchanged
 lazy from backstay.durable import LocalDisk
 lazy from backstay.durable.hints import step_for
@@ -99,14 +99,8 @@ class MappedFile:
         """Whether a sample of the file's pages is in the kernel's cache. False if the system does not support this check."""
         if is_in_memory(self._descriptor):
             return True
-        if not hasattr(os, "RWF_NOWAIT"):
-            return False
-        try:
-            for sample in range(_SAMPLES):
-                os.preadv(self._descriptor, [bytearray(1)], self.size * sample // _SAMPLES, os.RWF_NOWAIT)
-        except OSError:  # the read would have to wait for the disk
-            return False
-        return True
+        offsets = (self.size * sample // _SAMPLES for sample in range(_SAMPLES))
+        return all(is_in_page_cache(self._descriptor, offset) for offset in offsets)
 
     def release(self) -> None:
         """Release the mapped pages. The kernel maps them again when they are needed."""
