@@ -102,6 +102,10 @@ def test_a_new_repository_is_created_once_and_a_lost_one_never(host: Host) -> No
     assert not host.deploy()["differs"], "the kit is needed only to create or to admit"
     assert host.files() == before
 
+    file = host.root / "backstay.toml"
+    file.write_text(f"{file.read_text()}watch = false\n")
+    assert "+watch = false" in str(host.deploy("--dry-run")["hosts"][0]["diffs"])
+
     host.configure(far=host.root / "elsewhere")
     run(["run", "--now", "--quiet"], {"BACKSTAY_HOST_ROOT": str(host.root)})  # the timer is faster than the operator
     assert f"backstay copy far {host.root / 'elsewhere'} --switch" in host.refusal(*KIT)

@@ -167,13 +167,14 @@ class Installation:
         files = {}
         if self.text != self._old_text:
             files[self._shown(self._file)] = _diff(self._without_secrets(self._old_text or ""), self.text)
+        if self._setup.in_place is not None and (deployed := _text_of(self._deployed_copy)) != self.text:
+            files[str(self._deployed_copy)] = _diff(deployed, self.text)
         files |= dict.fromkeys(map(str, self.alerts.new), "")
         if self.credentials.variables != self.variables_file.read():
             files[self._shown(self.variables_file.path)] = ""
         for name in changed_units(units, self.unit_directory, self.state):
             file = self.unit_directory / name
-            old = file.read_text(errors="replace") if file_status.exists(file) else ""
-            files[self._shown(file)] = _diff(old, units[name])
+            files[self._shown(file)] = _diff(_text_of(file), units[name])
         return files
 
     def write_settings(self) -> None:
@@ -182,6 +183,9 @@ class Installation:
         if self._setup.in_place is not None:
             protect_receivers(self._file, self.state, self._reporter)
             link_configuration(self._setup.in_place.installed_file, self._system_file, self._reporter)
+            if _text_of(self._deployed_copy) != self.text:
+                self.state.mkdir(mode=0o700, parents=True, exist_ok=True)
+                rewrite(LocalDisk(), self._deployed_copy, self.text.encode(), mode=0o600)
         else:
             self._write_configuration()
         self.variables_file.deploy(credentials.variables, self._reporter)
@@ -197,6 +201,11 @@ class Installation:
             prepare_secret_directory(previous.parent, self.state)
             rewrite(disk, previous, self._old_text.encode(), mode=0o600)
         rewrite(disk, self._file, self.text.encode())
+
+    @property
+    def _deployed_copy(self) -> Path:
+        """The configuration as it was last deployed, which reveals an edit of a file that the units read in place."""
+        return StateDirectory(self.state).installed_units / f"{deployment_name(self.cluster.name)}.toml"
 
     @cached_property
     def _is_deployed(self) -> bool:
@@ -263,6 +272,10 @@ class Installation:
                 "command again",
             )
         return None if missing else text
+
+
+def _text_of(file: Path) -> str:
+    return file.read_bytes().decode(errors="replace") if file_status.exists(file) else ""
 
 
 def _diff(old: str, new: str) -> str:
