@@ -140,9 +140,11 @@ def test_a_colleague_leaves_the_backups_move_and_a_successor_recovers_with_the_n
 
         # A colleague who had operator.key and the kit leaves.
         said = person.type(f"recipient rotate --root-key {safe}/recovery-far.txt")
-        person.paste(person.paste(said, "recipient replace", "y\n"), "status")
-        assert person.count_commands() <= 3
+        said = person.paste(said, "recipient replace", "y\n")
         kit = Path(shutil.move(config.with_name("new-keys"), safe)) / "recovery-kit.txt"
+        person.paste(said, "recipient test", kit.read_text() + kit.with_name("operator.key").read_text())
+        person.paste(said, "status")
+        assert person.count_commands() <= 4
         fill(plane, 40)
         person.let_timers_fire()
         for name in ("near", "far"):
@@ -153,7 +155,7 @@ def test_a_colleague_leaves_the_backups_move_and_a_successor_recovers_with_the_n
         # The backups move to another provider. cp2 makes one more at the old place, before it hears of the move.
         said = person.type(f"copy far {new.location}", **new.credentials)
         said = person.paste(said, "copy", **new.credentials)
-        assert person.attempt("backup", host="cp2")[0] == 0
+        assert person.attempt("backup", host="cp2")[0] == 3  # it reports the forwarding note
         person.paste(said, "deploy systemd")
         assert person.count_commands() <= 3
         kit.write_text(kit.read_text() + re.findall(r"# To recover.*", said)[0] + "\n")
