@@ -63,7 +63,9 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
                     break
             assert "Namespace production was deleted" in page
             assert "It happened between" not in page, "etcd's history has the exact time"
-            assert ("INCOMPLETE" in seen) == (shutil.which("etcd", path=os.defpath) is None)
+            assert "INCOMPLETE" not in seen
+            is_embedded = shutil.which("etcd", path=os.defpath) is None
+            assert ("Drill passed: backstay's embedded server" in seen) == is_embedded
             overview = text_of(browser.open(link.partition("/changes")[0]).read().decode())
             assert "extra backup" not in overview and overview.count("The newest backup") <= 1
             assert "--page" not in page, "the commands on the page have no such option"

@@ -16,6 +16,7 @@ from backstay.runtime.child_processes import environment_for
 
 USUAL_PLACES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/etcd/etcd", "/opt/bin/etcd")
 ANSWER_SECONDS = 20.0
+EMBEDDED_SERVER = "backstay's embedded server"
 _LOG_BYTES, _LOG_LINES, _LOG_CHARACTERS = 65_536, 20, 4000
 """`log_tail` reads this many bytes from the end of a log, and returns at most this many lines and characters."""
 
@@ -45,7 +46,7 @@ class EtcdProgram:
     @property
     def title(self) -> str:
         """The name and version for people."""
-        return "backstay's own store" if self.is_backstay else f"etcd {self.version}"
+        return EMBEDDED_SERVER if self.is_backstay else f"etcd {self.version}"
 
 
 def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -> EtcdProgram | None:

@@ -6,6 +6,7 @@ has no network of its own, so that a browser can reach the console. The labs' fe
 
 import json
 import os
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -25,7 +26,7 @@ from backstay.lab.cluster.launcher import start_supervisor, stop_supervisor
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.settings import make_settings
 from backstay.lab.isolation import process_marks
-from backstay.lab.shell import write_kubeconfig
+from backstay.lab.shell import write_kubeconfig, write_script
 from backstay.lab.state.directories import LabDirectory
 from backstay.runtime import file_status
 from backstay.runtime.machine import SANDBOX_VARIABLE
@@ -85,7 +86,7 @@ class SampleCluster:
     def __init__(self, scene: Scene, etcd: str | None) -> None:
         self._scene = scene
         self.etcd = etcd
-        """The real etcd of the drill; None if the user has none."""
+        """The real etcd of the drill; None if the user has none, in which case the embedded server is used."""
         self._archived = 0
         self.directory = scene.host
         self.environment = {
@@ -119,15 +120,20 @@ class SampleCluster:
         (log,) = file_status.glob(self.directory, "**/clusters/shop/deletions")
         return log.parents[2]
 
+    def _embedded_server(self) -> Path:
+        """Write an executable that starts `backstay serve` in place of etcd, and return its path."""
+        path = self._scene.place.behind / "embedded-server"
+        variables = [f"{name}={value}" for name, value in self._scene.settings.python.items()]
+        command = shlex.join(["/usr/bin/env", *variables, *command_of("backstay serve")])
+        write_script(path, f'exec {command} "$@"')
+        return path
+
     def run(self, line: str) -> str:
         """Run a line of the story without the user's variables, and return its result. Raises `LabFailed`."""
         home = str(self.directory)
         words = command_of(line)
-        expected = ExitStatus.OK
-        if line == DRILL and self.etcd is None:
-            expected = ExitStatus.WARNINGS
-        elif line == DRILL:
-            words.append(f"--etcd={self.etcd}")
+        if line == DRILL:
+            words.append(f"--etcd={self.etcd or self._embedded_server()}")
         done = subprocess.run(
             words,
             cwd=self.directory,
@@ -137,7 +143,7 @@ class SampleCluster:
             text=True,
             check=False,
         )
-        if done.returncode not in (ExitStatus.OK, expected):
+        if done.returncode != ExitStatus.OK:
             raise errors.LabFailed(
                 f"the demo has failed: `{line}` ended with status {done.returncode}",
                 why=done.stdout + done.stderr,

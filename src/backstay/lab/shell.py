@@ -48,11 +48,11 @@ def write_shell(lab: Lab, lab_dir: LabDirectory, settings: LabSettings) -> None:
     python = " ".join(f"{name}={shlex.quote(text)}" for name, text in settings.python.items())
     interpreter = shlex.quote(settings.interpreter)
     for name in GATED:
-        _script(programs / name, f'{python} exec {interpreter} -S -P -m backstay.lab.tools.gate {name} "$@"')
+        write_script(programs / name, f'{python} exec {interpreter} -S -P -m backstay.lab.tools.gate {name} "$@"')
     for name in STAND_INS:
-        _script(programs / name, f'{python} exec {interpreter} -P -m backstay.lab.tools.{name} "$@"')
-    _script(programs / "lab", f'{python} exec {interpreter} -P -m backstay lab "$@"')
-    _script(programs / "sudo", 'while [ "${1#-}" != "$1" ]; do shift; done; exec "$@"')
+        write_script(programs / name, f'{python} exec {interpreter} -P -m backstay.lab.tools.{name} "$@"')
+    write_script(programs / "lab", f'{python} exec {interpreter} -P -m backstay lab "$@"')
+    write_script(programs / "sudo", 'while [ "${1#-}" != "$1" ]; do shift; done; exec "$@"')
     certificates = ""
     if lab.scheme == "https":
         certificates = '--cacert "$K/ca.crt" --cert "$K/server.crt" --key "$K/server.key"'
@@ -120,7 +120,8 @@ def shell_command(lab_dir: LabDirectory) -> list[str]:
     return [shutil.which("sh") or "/bin/sh", "-i"]
 
 
-def _script(path: Path, line: str) -> None:
+def write_script(path: Path, line: str) -> None:
+    """Write an executable shell script that consists of `line`."""
     write_whole(path, f"#!/bin/sh\n{line}\n", 0o755)
 
 

@@ -19,5 +19,9 @@ print(*sys.modules)
 @pytest.mark.slow
 def test_a_service_loads_its_jobs_in_advance_but_no_unused_storage_driver() -> None:
     loaded = set(subprocess.check_output([sys.executable, "-c", _PROGRAM], text=True).split())
-    assert {"backstay.backups.create.create", "backstay.backups.retention.sweep", "backstay.doctor.vitals.symptoms"} <= loaded
+    assert {
+        "backstay.backups.create.create",
+        "backstay.backups.retention.sweep",
+        "backstay.doctor.vitals.symptoms",
+    } <= loaded
     assert not loaded & {"asyncssh", "botocore", "grpc", "obstore"}

@@ -232,7 +232,7 @@ def _recorded(source: Path, found: HashKV) -> tuple[ServerAnswer, ...]:
 def _server(options: DrillOptions) -> str:
     if options.program is None:
         return ""
-    return f"etcd {options.program.version}" + (f" with {options.members} members" if options.members > 1 else "")
+    return options.program.title + (f" with {options.members} members" if options.members > 1 else "")
 
 
 def _restore(

@@ -21,7 +21,7 @@ _OPENING = (
     f"A sample cluster with {NAMESPACES} namespaces runs in a temporary directory. "
     "The commands are real; kubectl and the API server are stand-ins."
 )
-_WITHOUT_ETCD = "If your PATH has an etcd, the drill also starts it on the backup."
+_WITHOUT_ETCD = "No etcd was found on the PATH. With one, the drill uses real etcd instead."
 _ENDING = """
 The sample cluster and its backups are removed. Next:
   backstay lab    ten broken clusters to repair yourself
@@ -33,9 +33,9 @@ The sample cluster and its backups are removed. Next:
 def command(call: Call, *, no_console: bool) -> int:
     """Back up a sample cluster, delete a namespace, and bring it back. It needs no root, no network and no etcd.
 
-    If the PATH has an etcd, the drill starts it on the backup. In a terminal, the console then shows the deleted namespace in your
-    browser, until you press Ctrl-C. Everything is in a temporary directory, which the command removes. It touches
-    none of your clusters.
+    The restore test uses the etcd on the PATH, or else the embedded server. In a terminal, the console then shows the deleted
+    namespace in your browser, until you press Ctrl-C. Everything is in a temporary directory, which the command removes. It
+    touches none of your clusters.
     """
     is_text = call.output is Format.TABLE
     status: int = ExitStatus.OK

@@ -25,6 +25,7 @@ from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import columns, pairs, printable
 from backstay.cli.output.times import moment
+from backstay.cluster.etcd_binary import EMBEDDED_SERVER
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus, KeyUnavailable, RepositoryMissing
 from backstay.errors.findings import Finding
@@ -227,7 +228,8 @@ def as_text(report: DrillReport, what: str, *, in_full: bool) -> str:
     elif report.level == DRILLED and report.members > 1:
         verdict = f"passed: {what} was restored to a cluster of {report.members} members, and each has all data"
     elif report.level == DRILLED:
-        verdict = f"passed: a real etcd started on {what} and has all data"
+        server = EMBEDDED_SERVER if report.server.startswith(EMBEDDED_SERVER) else "a real etcd"
+        verdict = f"passed: {server} started on {what} and has all data"
     raised = " (a restore raises the revision of Kubernetes' data by 1,000,000,000)" if report.resources else ""
     result = pairs(
         [
