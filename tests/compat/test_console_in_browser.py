@@ -16,7 +16,8 @@ from pathlib import Path
 import pytest
 
 from backstay.backups.agent.destination import Verified
-from backstay.backups.agent.status import CopyStatus, judge
+from backstay.backups.agent.status import judge
+from backstay.backups.agent.status_facts import CopyStatus
 from backstay.console import server
 from backstay.findings.backups import RPO_BREACHED
 from backstay.policy.three_two_one import CopyStorage

@@ -12,7 +12,8 @@ import pytest
 from backstay.backups.agent.journal import RunMemory
 from backstay.backups.agent.maintainer import maintain
 from backstay.backups.agent.scheduler import Agent
-from backstay.backups.agent.status import CopyStatus, judge
+from backstay.backups.agent.status import judge
+from backstay.backups.agent.status_facts import CopyStatus
 from backstay.backups.restore.verify import verify
 from backstay.errors import ExitStatus
 from backstay.policy.retention.periods import Period

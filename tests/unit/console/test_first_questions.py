@@ -10,7 +10,8 @@ import pytest
 
 from backstay import errors
 from backstay.backups.agent.destination import Verified
-from backstay.backups.agent.status import CopyStatus, judge
+from backstay.backups.agent.status import judge
+from backstay.backups.agent.status_facts import CopyStatus
 from backstay.blobs.local import LocalStore
 from backstay.console.backup_summary import verdict
 from backstay.console.pages import changes, clusters

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from backstay.backups.agent.destination import Verified
-from backstay.backups.agent.status import CopyStatus, judge
+from backstay.backups.agent.status import judge
+from backstay.backups.agent.status_facts import CopyStatus
 from backstay.blobs.local import LocalStore
 from backstay.console import server
 from backstay.console.backup_list import Backup

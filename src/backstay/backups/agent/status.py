@@ -5,11 +5,10 @@ A finding is a *trouble* if backstay.toml promises something that does not hold,
 verification always comes with its date and the programs that reached it.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import PurePath
-from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.agent import unsaved_changes
@@ -17,8 +16,8 @@ from backstay.backups.agent.auth_changes import AuthChange, auth_findings, unsav
 from backstay.backups.agent.etcd_health import EtcdHealth, recorded_outage
 from backstay.backups.agent.objectives import OVERDUE_AFTER, Promised, report_lifetime
 from backstay.backups.agent.problems import Problem
+from backstay.backups.agent.status_facts import Cause, CopyStatus, FailedAttempts, HostState
 from backstay.backups.archive.status_files import ArchiveReport
-from backstay.backups.assessment.last_report import AssessmentReport
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.known_values import known
@@ -52,8 +51,7 @@ from backstay.findings.backups import (
     VERIFICATION_OLD,
 )
 from backstay.findings.repositories import NAME_SHARED
-from backstay.policy.schedule import Run
-from backstay.policy.three_two_one import CopyStorage, missing
+from backstay.policy.three_two_one import missing
 from backstay.repository.notes.silence import Silence, newest_silence
 from backstay.repository.record.entries import OK, RETIRED, STALE, Entry, Kind
 from backstay.text.values import span_text
@@ -94,68 +92,8 @@ ENOUGH_COPIES = 2
 """With this many up-to-date copies, no single failure loses the backups."""
 
 
-@dataclass(frozen=True, slots=True)
-class FailedAttempts:
-    """The runs that have failed since the last backup. `time`, the error `code` and `host` are those of the last run."""
-
-    count: int
-    time: datetime
-    code: str
-    host: str = ""
-    """Empty for this host."""
-
-
-@dataclass(frozen=True, slots=True)
-class HostState:
-    """What this host knows, and no repository shows: the `problems` of its runs, and the files that its backups are `lacking`."""
-
-    problems: tuple[Problem, ...] = ()
-    lacking: tuple[Finding, ...] = ()
-    setup: tuple[Finding, ...] = ()
-    """The findings about this host's private keys and alert receivers."""
-    reports: Mapping[str, AssessmentReport] = field(default_factory=dict)
-    is_running: bool = False
-    differences: Mapping[str, float] = field(default_factory=dict)
-    """When the data of a member last differed from that of the others, by its id."""
-    kept_changes: Mapping[str, ArchiveReport] = field(default_factory=dict)
-    etcd: EtcdHealth | None = None
-    accepted_codes: Collection[str] = ()
-    configured: datetime | None = None
-    """When backstay.toml last changed."""
-    is_observer: bool = False
-    """Whether this machine has backstay.toml, but has never made a backup of the cluster, and has no timer for it."""
-    auth_change: AuthChange | None = None
-
-
-class Cause(NamedTuple):
-    """The code of the error or finding behind a trouble that only a `host` could see; that is empty for this host."""
-
-    code: str
-    host: str = ""
-
-
 _WITHOUT_DRILL = frozenset(map(Cause, NO_DRILL_CODES))
 """These explain why drills are overdue, and say what to do."""
-
-
-@dataclass(frozen=True, slots=True)
-class CopyStatus:
-    """One copy: its state, or the error if it could not be read. `location` comes from the configuration."""
-
-    name: str
-    form: str
-    location: str
-    place: CopyStorage
-    state: CopyState | None
-    failure: errors.BackstayError | None = None
-    attempts: FailedAttempts | None = None
-    """None if the last run of this host succeeded, or if the copy has received a backup since then."""
-    runs: tuple[Run, ...] = ()
-    """The last runs of this host, the newest first."""
-    archive_problem: str = ""
-    """The problem of the archive that this host writes to this copy; empty if it has none."""
-    is_elsewhere: bool = False
-    """Whether it is a directory of another host, so that this machine cannot read it. Then it has no `state`."""
 
 
 @dataclass(frozen=True, slots=True)

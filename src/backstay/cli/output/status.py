@@ -6,7 +6,8 @@ from datetime import timedelta
 from backstay import errors
 from backstay.backups.agent.alert_receivers import NO_ALERT
 from backstay.backups.agent.destination import Verified
-from backstay.backups.agent.status import ClusterStatus, CopyStatus
+from backstay.backups.agent.status import ClusterStatus
+from backstay.backups.agent.status_facts import CopyStatus
 from backstay.backups.agent.status_summary import (
     has_outage,
     headline_of,

@@ -3,7 +3,8 @@
 from backstay.backups.agent.destination import Verified
 from backstay.backups.agent.etcd_health import EtcdHealth
 from backstay.backups.agent.problems import Problem
-from backstay.backups.agent.status import ClusterStatus, CopyStatus
+from backstay.backups.agent.status import ClusterStatus
+from backstay.backups.agent.status_facts import CopyStatus
 from backstay.cli.output.deletions import summary_plain
 from backstay.cli.output.findings import findings_plain
 from backstay.repository.notes.silence import Silence

@@ -25,7 +25,8 @@ from backstay.backups.agent.journal import CORRUPT, CopyMemory, RunJournal, RunM
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.repository_destination import RepositoryCopy
-from backstay.backups.agent.status import ClusterStatus, CopyStatus, FailedAttempts, HostState, judge
+from backstay.backups.agent.status import ClusterStatus, judge
+from backstay.backups.agent.status_facts import CopyStatus, FailedAttempts, HostState
 from backstay.backups.agent.troubles import host_problems
 from backstay.backups.agent.undelivered_alerts import read_undelivered
 from backstay.backups.archive import status_files

@@ -6,7 +6,8 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.backups.agent.destination import CopyState
 from backstay.backups.agent.repository_state import HostView, recent_entries, repository_state
-from backstay.backups.agent.status import ClusterStatus, CopyStatus, judge
+from backstay.backups.agent.status import ClusterStatus, judge
+from backstay.backups.agent.status_facts import CopyStatus
 from backstay.backups.retention.confirmed_marks import confirmed_marks
 from backstay.backups.retention.policy_check import notice, read_marked_points
 from backstay.history.repository_holds import hold_findings

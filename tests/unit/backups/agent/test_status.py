@@ -8,7 +8,8 @@ import pytest
 from backstay import errors
 from backstay.backups.agent.destination import CopyState, Verified
 from backstay.backups.agent.objectives import promised
-from backstay.backups.agent.status import ClusterStatus, CopyStatus, judge
+from backstay.backups.agent.status import ClusterStatus, judge
+from backstay.backups.agent.status_facts import CopyStatus
 from backstay.errors import ExitStatus
 from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.tiers import BUILT_IN

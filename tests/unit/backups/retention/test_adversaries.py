@@ -7,7 +7,8 @@ import pytest
 
 from backstay import errors
 from backstay.backups.agent.destination import CheckResult, with_vanished_finding
-from backstay.backups.agent.status import CopyStatus, judge
+from backstay.backups.agent.status import judge
+from backstay.backups.agent.status_facts import CopyStatus
 from backstay.backups.retention.policy_check import disputed_points
 from backstay.blobs.interface import Content
 from backstay.crypto.object_encryption import EpochId
