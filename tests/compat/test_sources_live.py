@@ -163,3 +163,16 @@ def test_keys_without_their_values_have_their_leases(etcd_peer: Peer, start_etcd
         with open_direct("live", connect=lambda: Client(options(etcd))) as source:
             leases = [(entry.key, entry.lease) for entry in source.keys(Selection(), sizes=False)]
     assert leases == [(b"/a", lease), (b"/b", 0), (b"/c", lease)]
+
+
+def test_adjacent_keys_are_read_with_one_request(etcd: EtcdProcess) -> None:
+    keys = [b"/registry/pods/ns/%d" % number for number in range(8)]
+    with Client(options(etcd)) as client:
+        for key in keys:
+            client.kv.put(key, key)
+    with open_direct("live", connect=lambda: Client(options(etcd))) as source:
+        scattered = [keys[0], keys[5], keys[5] + b"-missing", keys[7]]
+        assert [item.value for item in source.items_of(scattered)] == [keys[0], keys[5], keys[7]]
+        with mock.patch.object(KV, "range", autospec=True, side_effect=KV.range) as request:
+            assert [item.value for item in source.items_of(keys)] == keys
+        assert request.call_count == 1

@@ -7,6 +7,7 @@ some of the keys: `live_access.py` finds out which.
 import heapq
 from collections.abc import Iterator, Sequence
 from functools import cached_property, partial
+from itertools import batched, groupby
 
 from backstay import errors
 from backstay.errors.findings import Finding
@@ -28,6 +29,7 @@ from backstay.text.values import LeaseId, Revision
 _ANY_KEY = b"\x00"
 _EVERYTHING = (KeyRange(_ANY_KEY, None),)
 _QUOTA = "etcd_server_quota_backend_bytes"
+_KEYS_AT_ONCE = 50
 _RELEASES_WITH_LEASES = ("3.3.", "3.4.", "3.5.", "3.6.")
 
 
@@ -125,7 +127,10 @@ class LiveSource(Closing):
                     yield live_history.as_stored(item)
 
     def items_of(self, keys: Sequence[bytes], revision: Revision = NEWEST) -> Iterator[KeyValue]:
-        return (item for key in keys if (item := self.get(key, revision)) is not None)
+        for _, neighbours in groupby(keys, key=lambda key: key.rpartition(b"/")[0]):
+            for some in batched(neighbours, _KEYS_AT_ONCE, strict=False):
+                found = self._first_between(some, revision)
+                yield from filter(None, (found.get(key) or self.get(key, revision) for key in some))
 
     def history(self, key: bytes) -> Iterator[Record]:
         if key and self._may_read(key):
@@ -158,6 +163,13 @@ class LiveSource(Closing):
 
     def close(self) -> None:
         self._client.close()
+
+    def _first_between(self, keys: Sequence[bytes], revision: Revision) -> dict[bytes, KeyValue]:
+        """Read as many keys as `keys` has, from its range, in one request. Sorted keys of one directory are usually adjacent."""
+        if len(keys) == 1 or not keys[0] or self._permitted() != _EVERYTHING:
+            return {}
+        page = self._client.kv.range(keys[0], range_end=keys[-1] + b"\0", revision=revision, limit=len(keys))
+        return {item.key: live_history.as_stored(item) for item in page.items}
 
     def _probe(self, revision: int = NEWEST, *, serializable: bool = False) -> RangeResult:
         """The answer to a small request, for its revision or its error. It asks for a key that the user may read."""
