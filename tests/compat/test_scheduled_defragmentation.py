@@ -23,6 +23,7 @@ from backstay.etcd.messages.results import AlarmType
 from backstay.etcd.services.maintenance import Maintenance
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import poll
+from backstay.text.values import MemberId
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.etcd.etcd_process import EtcdCluster
 from tests.support.etcd.fragmented_cluster import client_of, fragment, fragmented, leader_of, statuses
@@ -213,6 +214,38 @@ def test_no_member_is_touched_unless_it_is_safe(
         hosts.type("run", "--once")
     assert not seen
     assert subjects(hosts).count(FAILED) == 1
+
+
+@pytest.mark.extended
+def test_an_alarm_during_the_transfer_of_the_leadership_stops_the_round(
+    hosts: TimerHosts, cluster: EtcdCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    schedule(hosts, cluster)
+    leader = leader_of(cluster)
+    move_leader = Maintenance.move_leader
+
+    def with_alarm(maintenance: Maintenance, successor: MemberId) -> None:
+        move_leader(maintenance, successor)
+        maintenance.activate_alarm(successor, AlarmType.NOSPACE)
+
+    monkeypatch.setattr(Maintenance, "move_leader", with_alarm)
+    hosts.timer()
+    assert fragmented(cluster) == {leader}
+    assert subjects(hosts) == [FAILED]
+
+
+@pytest.mark.extended
+def test_a_member_without_disk_space_does_not_become_the_leader(
+    hosts: TimerHosts, cluster: EtcdCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    schedule(hosts, cluster)
+    with client_of(cluster) as client:
+        full, other, _ = (turn.name for turn in online.plan_round(client.options, SystemClock()).turns)
+    monkeypatch.setattr(
+        online, "disk_space", lambda turn, _: DiskSpace.LACKING if turn.name == full else DiskSpace.ENOUGH
+    )
+    hosts.timer()
+    assert (fragmented(cluster), leader_of(cluster)) == ({full}, other)
 
 
 def unreadable(*_: object) -> None:

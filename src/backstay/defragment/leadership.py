@@ -13,7 +13,7 @@ _POLL_SECONDS = 0.001
 
 
 def hand_over(options: ConnectionOptions, planned: Round, leader: Turn, clock: Clock, *, must_follow: bool) -> str:
-    """Transfer the leadership to another member, and return its name. Returns an empty string if the leader stays."""
+    """Transfer the leadership to another member of `planned`, and return its name, or an empty string if the leader stays."""
     successor = next((turn for turn in planned.turns if not turn.is_leader), None)
     if successor is None or successor.member_id is None or planned.has_no_space:
         return ""

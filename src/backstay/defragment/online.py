@@ -107,12 +107,15 @@ def _turn_of(
     *,
     must_follow: bool,
     require_lock: Callable[[], None],
+    rules: Rules | None = None,
 ) -> Defragmented:
     """Defragment a member of a round that has just been planned. The leader first hands over, always if it `must_follow`."""
     require_lock()
     successor = hand_over(options, planned, turn, clock, must_follow=must_follow) if turn.is_leader else ""
     if successor:
-        _wait_for_all(options, clock)
+        present = _wait_for_all(options, clock)
+        if rules is not None:
+            require_safe(present, rules)
         require_lock()
     return replace(_defragment(options, turn, clock, must_follow=must_follow), new_leader=successor)
 
@@ -210,6 +213,7 @@ def run_round(
             require_permission(options, planned, clock)
             compact(options, planned.revision, clock, save_history)
         waiting = {turn.member_id for turn in planned.turns}
+        without_space: set[int | None] = set()
         while waiting:
             # The leader may have changed, and still comes last.
             present = _wait_for_all(options, clock)
@@ -223,12 +227,20 @@ def run_round(
                 space = DiskSpace.UNKNOWN if root is None else disk_space(turn, root)
                 if why := reason_to_skip(turn, space, rules, members=len(present.turns)):
                     skip(turn, why)
+                    if space is DiskSpace.LACKING:
+                        without_space.add(turn.member_id)
                     continue
                 must_follow = space is DiskSpace.UNKNOWN
             elif root is not None:
                 with Client(options.only(turn.endpoint), clock=clock) as member:
                     require_room_for_copy(member, root)
-            report(_turn_of(options, present, turn, clock, must_follow=must_follow, require_lock=require_lock))
+            # A member whose disk is almost full must not become the leader.
+            eligible = replace(present, turns=tuple(one for one in present.turns if one.member_id not in without_space))
+            report(
+                _turn_of(
+                    options, eligible, turn, clock, must_follow=must_follow, require_lock=require_lock, rules=rules
+                )
+            )
         return disarm(options, clock) if planned.has_no_space else 0
 
 
