@@ -1,7 +1,9 @@
 """`backstay silence` defers the availability alerts of all hosts for a limited time, and never those about data loss."""
 
 import json
+import os
 import re
+import shutil
 import socket
 from collections.abc import Iterator
 from pathlib import Path
@@ -198,3 +200,38 @@ def test_only_an_admitted_host_can_silence_and_bad_input_changes_nothing(hosts: 
 
 def test_pause_points_to_silence(hosts: TimerHosts) -> None:
     assert "backstay silence" in " ".join(hosts.type("pause").err.split())
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("hours", [-3, 3])
+def test_a_clock_that_differs_from_the_storage_gives_status_3(
+    hosts: TimerHosts, etcd: EtcdProcess, monkeypatch: pytest.MonkeyPatch, hours: int
+) -> None:
+    """The other hosts would treat the note as expired, or ignore it because it is dated in the future."""
+    set_up(hosts, etcd)
+    put = LocalStore.put
+
+    def put_with_other_time(store: LocalStore, name: str, *rest: Any, **options: Any) -> int:
+        size = put(store, name, *rest, **options)
+        os.utime(Path(store.location, name), (hosts.now().timestamp() + hours * 3600,) * 2)
+        return size
+
+    with monkeypatch.context() as patch:
+        patch.setattr(LocalStore, "put", put_with_other_time)
+        said = hosts.type(*SILENCE)
+    assert (said.status, "clock" in said.err) == (3, True)
+
+
+@pytest.mark.extended
+def test_data_loss_during_a_silence_is_alerted(hosts: TimerHosts, etcd: EtcdProcess) -> None:
+    with Client(ConnectionOptions.of([etcd.endpoint])) as client:
+        for number in range(50):
+            client.kv.put(b"/shop/%d" % number, b"value")
+    set_up(hosts, etcd)
+    hosts.must(*SILENCE)
+    etcd.stop()
+    assert runs(hosts) == []
+    shutil.rmtree(etcd.data_dir)
+    etcd.start()
+    hosts.type("run", "--now")
+    assert any("history-break" in alert["text"] for alert in hosts.alerts), hosts.alerts

@@ -14,6 +14,7 @@ from backstay.cli.output.times import moment
 from backstay.config.parser import load
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, options, suggest
+from backstay.findings.repositories import STORE_CLOCK_DIFFERS
 from backstay.jobs.backup.audit_record import operator_name
 from backstay.jobs.backup.new_silence import SilenceResult, set_silence, silenced_repositories
 from backstay.repository.notes.silence import LONGEST, Silence
@@ -61,6 +62,12 @@ def command(call: Call, *, length: str, reason: str, end: bool, cluster: str, ac
         result = set_silence(configuration, chosen, silence, access, call.reporting)
     for name, problem in result.failures.items():
         call.reporting.warn(f"{name} does not have the note: {problem}", code=problem.kind.code)
+    for name in result.misdated_in:
+        call.reporting.warn(
+            f"the clocks of this host and of the storage of {name} differ by more than 5 minutes, so the other hosts and "
+            "Prometheus may ignore the note or apply it at the wrong time; correct the clock, and run the command again",
+            code=STORE_CLOCK_DIFFERS.code,
+        )
     plain = {
         "cluster": chosen.name,
         **silence_plain(result.silence),
@@ -68,7 +75,8 @@ def command(call: Call, *, length: str, reason: str, end: bool, cluster: str, ac
         "missing_in": list(result.failures),
     }
     call.show(plain, lambda: _text(chosen.name, result, cluster, is_dry_run=bool(call.dry_run)))
-    return ExitStatus.OK if result.is_published and not result.failures else ExitStatus.WARNINGS
+    is_complete = result.is_published and not result.failures and not result.misdated_in
+    return ExitStatus.OK if is_complete else ExitStatus.WARNINGS
 
 
 def _duration(length: str, reason: str, *, end: bool) -> timedelta:

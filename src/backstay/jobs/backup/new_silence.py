@@ -16,7 +16,7 @@ from backstay.config.model import Cluster, Configuration
 from backstay.durable import LocalDisk
 from backstay.jobs.backup.audit_record import record_action, repositories_of
 from backstay.jobs.backup.silences import current_silence
-from backstay.repository.notes.silence import Silence, put_silence
+from backstay.repository.notes.silence import Silence, is_misdated, put_silence
 from backstay.repository.record.entries import Entry, Kind
 from backstay.resolve.repositories import Access
 from backstay.runtime.workers import ThreadedWorkers
@@ -33,6 +33,13 @@ class SilenceResult(NamedTuple):
     failures: Mapping[str, errors.BackstayError]
     is_published: bool = True
     """False if this host has metrics that could not be updated."""
+    misdated_in: Sequence[str] = ()
+    """The repositories whose clock contradicts the time in the note."""
+
+
+class _Stored(NamedTuple):
+    silence: Silence
+    is_misdated: bool
 
 
 def silenced_repositories(cluster: Cluster, access: Access) -> list[RepositoryCopy]:
@@ -51,11 +58,11 @@ def set_silence(
     """Store `silence` in every repository that accepts it. Raises the error of the first one if none does."""
     jobs = {copy.name: partial(_put, copy, silence) for copy in silenced_repositories(cluster, access)}
     answers = ThreadedWorkers().work(jobs, _SECONDS)
-    stored = {name: answer for name, answer in answers.items() if isinstance(answer, Silence)}
+    stored = {name: answer for name, answer in answers.items() if isinstance(answer, _Stored)}
     failures = {name: answer for name, answer in answers.items() if isinstance(answer, errors.BackstayError)}
     if not stored:
         raise next(iter(failures.values()))
-    silence = next(iter(stored.values()))
+    silence = next(iter(stored.values())).silence
     is_published = _publish(configuration, cluster.name, silence, access, reporter)
     current_silence(
         cluster, access, silence.time
@@ -63,12 +70,14 @@ def set_silence(
     until = silence.until if silence.until > silence.time else None
     entry = Entry(kind=Kind.SILENCE, time=silence.time, until=until, reason=silence.reason)
     record_action(entry, [cluster], access, reporter, skipped=failures)
-    return SilenceResult(silence, list(stored), failures, is_published)
+    misdated_in = [name for name, answer in stored.items() if answer.is_misdated]
+    return SilenceResult(silence, list(stored), failures, is_published, misdated_in)
 
 
-def _put(copy: RepositoryCopy, silence: Silence) -> Silence:
+def _put(copy: RepositoryCopy, silence: Silence) -> _Stored:
     with copy.opened() as repository:
-        return put_silence(repository, copy.cluster, silence, copy.state_of(repository).signing_key())
+        stored = put_silence(repository, copy.cluster, silence, copy.state_of(repository).signing_key())
+        return _Stored(stored, is_misdated(repository.store, copy.cluster, stored))
 
 
 def _publish(configuration: Configuration, cluster: str, silence: Silence, access: Access, reporter: Reporter) -> bool:

@@ -90,5 +90,10 @@ def put_silence(repository: Repository, cluster: str, silence: Silence, key: Sig
     return stored
 
 
+def is_misdated(store: BlobStore, cluster: str, silence: Silence) -> bool:
+    """Check whether the time in a note that has just been stored contradicts the storage's clock. Raises the storage's errors."""
+    return abs(store.stat(_name(cluster)).modified - silence.time) > _CLOCK_SKEW
+
+
 def _name(cluster: str) -> str:
     return object_names.SILENCES + hashlib.sha256(cluster.encode()).hexdigest()[:16]

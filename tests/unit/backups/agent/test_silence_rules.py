@@ -76,6 +76,15 @@ CASES = {
     "ended on another host": firing(
         [*host_until(11), *silence(10, 200, last=11), *silence(60, 60, host="cp2")], {59: set(), 90: OF_HOST}
     ),
+    "a host whose clock is a month ahead": firing(
+        [
+            *host_until(END),
+            series("silence_set_timestamp_seconds", 30 * 86400, 10),
+            series("silence_end_timestamp_seconds", 30 * 86400 + 3600, 10),
+            *outage(15),
+        ],
+        {120: OF_OUTAGE},
+    ),
     "other problems": firing(
         [
             *host_until(END),

@@ -8,11 +8,12 @@
 groups:
   - name: backstay
     rules:
+      # A silence that is dated in the future is ignored, because a wrong clock could otherwise extend it beyond 24 hours.
       - record: backstay:silenced
         expr: >-
           max by (cluster, config) (
             last_over_time(backstay_silence_end_timestamp_seconds[25h]) > time()
-            and topk by (cluster, config) (1, last_over_time(backstay_silence_set_timestamp_seconds[25h])))
+            and topk by (cluster, config) (1, last_over_time(backstay_silence_set_timestamp_seconds[25h]) <= time() + 300))
       # `attempt-failed` and `trouble-open` only summarise their cause, which has a series of its own.
       - record: backstay:silenced_trouble
         expr: >-
