@@ -183,3 +183,30 @@ def test_no_repository_is_created_unless_all_hosts_share_its_location(
     refused = laptop.error(*DEPLOY, "--config=clusters", "--root-key=recovery-near.txt")
     assert "cp2 does not find the repository far" in refused["what"]
     assert not [*tmp_path.glob("cp?/backups"), *tmp_path.glob("cp?/etc")]
+
+
+@pytest.mark.extended
+def test_a_stale_checkout_does_not_move_the_hosts_back(laptop: Laptop, tmp_path: Path, etcd: Etcd) -> None:
+    """The laptop has no signing key, so only the host can leave the forwarding note."""
+    laptop.hosts = "cp1"
+    deploy = (*DEPLOY, "--config=clusters/fra.toml")
+    old = tmp_path / "old"
+    new = tmp_path / "new"
+
+    def switch(target: Path) -> None:
+        target.mkdir(exist_ok=True)
+        words = ["copy", "far", str(target), "--switch", "--config=clusters/fra.toml"]
+        assert run(words, laptop.environment | {"BACKSTAY_STATE_DIR": str(tmp_path / "laptop-state")}) == 0
+
+    write_cluster(laptop, "fra", old, etcd)
+    laptop.json(*deploy, "--root-key=recovery-near.txt")
+    switch(new)
+    laptop.json(*deploy)
+
+    write_cluster(laptop, "fra", old, etcd)
+    assert str(new) in laptop.error(*deploy)["why"]
+    assert load(tmp_path / "cp1/etc/backstay/backstay.toml").repositories["far"].location == str(new)
+
+    write_cluster(laptop, "fra", new, etcd)
+    switch(old)
+    assert laptop.json(*deploy)["changed"]

@@ -3,6 +3,7 @@
 import json
 import shutil
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -177,3 +178,48 @@ def test_a_key_is_replaced_only_if_it_is_given_for_the_repository_and_works(host
     assert not host.deploy(**for_far(new))["changed"]
     host.configure(near=host.root / "near")
     assert host.deploy()["hosts"][0]["removed_variables"] == [*old, *for_far(new)]
+
+
+@pytest.mark.extended
+def test_a_location_that_the_repository_has_left_is_refused_until_it_is_switched_back(host: Host) -> None:
+    old = host.root / "old"
+    (host.root / "new").mkdir()
+    host.configure(far=old)
+    host.deploy(*KIT)
+    host.run("copy", "far", str(host.root / "new"), "--switch")
+    host.configure(far=old)
+    assert f"backstay copy far {old} --switch" in host.refusal()
+    host.run("copy", "far", str(old), "--switch")
+    host.deploy()
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("runs_backups", [False, True])
+def test_a_switch_saves_credentials_only_on_a_machine_that_takes_backups(host: Host, runs_backups: bool) -> None:
+    (host.root / "new").mkdir()
+    host.configure(far=host.root / "far")
+    host.run("init", "far", *KIT, "--identity=operator.key")
+    if runs_backups:
+        host.run("run", "--now")
+    host.run("copy", "far", str(host.root / "new"), "--switch", BACKSTAY_SMTP_PASSWORD="personal")
+    assert host.variables.path.exists() == runs_backups
+
+
+class Killed(BaseException):
+    """The end of the process, which no handler of backstay catches."""
+
+
+@pytest.mark.extended
+def test_a_killed_deployment_is_finished_by_the_next_one(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    def killed() -> None:
+        raise Killed
+
+    host.configure(far=host.root / "far")
+    host.deploy(*KIT)
+    with monkeypatch.context() as patch, suppress(Killed):
+        patch.setattr(host.systemd, "reload", killed)
+        run(["deploy", "systemd", "--start", f"--metrics-dir={host.root}"], {"BACKSTAY_HOST_ROOT": str(host.root)})
+    host.systemd.calls.clear()
+    assert host.deploy()["changed"]
+    assert host.systemd.calls[:2] == ["daemon-reload", "start backstay-fra.service"]
+    assert not host.deploy()["differs"]

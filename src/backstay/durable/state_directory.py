@@ -164,6 +164,11 @@ class ClusterDirectory:
         """A file for each deployed repository, with its location."""
         return self.path / "repositories"
 
+    @property
+    def unfinished_deployment(self) -> Path:
+        """Exists from the first change of `deploy systemd --start` until the units have started."""
+        return self.path / "unfinished-deployment"
+
     def archive_lock(self, copy: str) -> Path:
         """Locked while a run stores changes in this repository."""
         return self.path / f"lock-archive-{copy}"

@@ -1,6 +1,7 @@
 """The steps of `deploy systemd --start` on one host. `rollout` calls them through ssh, or directly for this machine."""
 
 from collections.abc import Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -44,6 +45,8 @@ class HostPlan:
     stopped_units: tuple[str, ...]
     is_unconfirmed: bool
     """Whether only a backup can show that the set-up works, because the last one failed or a storage is unreachable."""
+    is_unfinished: bool = False
+    """Whether an earlier deployment was interrupted, so that the running units may not use the installed files."""
     warnings: tuple[str, ...] = ()
     admit: tuple[str, ...] = ()
     """The repositories that do not trust this host yet."""
@@ -52,7 +55,7 @@ class HostPlan:
 
     @property
     def changes_anything(self) -> bool:
-        return bool(self.files or self.admit or self.stopped_units)
+        return bool(self.files or self.admit or self.stopped_units or self.is_unfinished)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,6 +117,7 @@ def plan_host(session: Session, setup: Setup) -> HostPlan:
         new_credentials=tuple(name for name in new_credentials if name not in unreachable),
         stopped_units=_stopped_units(units, manager),
         is_unconfirmed=bool(unreachable) or not _has_succeeded(local, session),
+        is_unfinished=local.is_unfinished,
         warnings=tuple(_warnings(local)),
     )
 
@@ -163,19 +167,22 @@ def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:
     manager = (setup.in_place and systemd.running_systemd()) or _systemd(local.root)
     units = local.units(SilentReporter())
     enabled = enabled_units(units)
-    local.repositories.remember(
-        [name for name, facts in plan.repositories.items() if facts.presence is not Presence.UNREACHABLE]
-    )
-    local.write_settings()
-    replaced = install(units, local.unit_directory, local.state, session.disk)
-    if not plan.changes_anything and not plan.is_unconfirmed:
-        manager.enable(enabled)
-        return Started(has_run=False)
-    if plan.files:  # a service reads its credentials only when it starts
-        replaced += [unit for unit in enabled if unit.endswith(".service") and unit not in plan.stopped_units]
-    session.watch().begin("starting the backups", None)
-    RunJournal(local.state, local.cluster.name, session.disk).request()
-    first = start(f"{deployment_name(local.cluster.name)}.service", enabled, manager, replaced)
+    found = [name for name, facts in plan.repositories.items() if facts.presence is not Presence.UNREACHABLE]
+    with local.changing() if plan.changes_anything else nullcontext():
+        local.move_to(found, session.clock.now())
+        local.write_settings()
+        replaced = install(units, local.unit_directory, local.state, session.disk)
+        if not plan.changes_anything and not plan.is_unconfirmed:
+            manager.enable(enabled)
+            return Started(has_run=False)
+        running = [unit for unit in enabled if unit not in plan.stopped_units]
+        if plan.is_unfinished:
+            replaced += running
+        elif plan.files:  # a service reads its credentials only when it starts
+            replaced += [unit for unit in running if unit.endswith(".service")]
+        session.watch().begin("starting the backups", None)
+        RunJournal(local.state, local.cluster.name, session.disk).request()
+        first = start(f"{deployment_name(local.cluster.name)}.service", enabled, manager, replaced)
     return Started(output=first.printed, has_warnings=first.has_warnings)
 
 

@@ -16,7 +16,12 @@ from backstay.jobs.deploy.credential_changes import of_repositories
 from backstay.jobs.deploy.fleet_keys import FleetKeys
 from backstay.jobs.deploy.host_repositories import new_marker
 from backstay.jobs.deploy.installation import Setup
-from backstay.jobs.deploy.repository_changes import is_to_be_created, needs_admission, not_shared
+from backstay.jobs.deploy.repository_changes import (
+    is_to_be_created,
+    needs_admission,
+    not_shared,
+    require_current_location,
+)
 from backstay.jobs.deploy.signed_documents import sign_admission, sign_repository
 from backstay.remote import deployment
 from backstay.remote.deployment import HostPlan, Started
@@ -135,6 +140,10 @@ class Rollout:
             name: {host: plan.repositories[name] for host, plan in found.items() if name in plan.repositories}
             for name in names
         }
+        if not self.is_recovered:  # after a recovery, backups at a former location are better than none
+            for name in names:
+                for one in facts[name].values():
+                    require_current_location(name, one)
         new = [name for name in names if is_to_be_created(name, facts[name])]
         hosts = {name: replace(plan, admit=self._admissions(name, plan, new)) for name, plan in found.items()}
         first = next(iter(hosts))

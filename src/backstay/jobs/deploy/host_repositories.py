@@ -27,12 +27,15 @@ from backstay.jobs.switch.configuration import adopt_copy
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.commit import put_once
+from backstay.repository.notes.forwarding import put_forwarding, read_forwarding, remove_forwarding
 from backstay.repository.repository import Repository, open_repository, refuse_occupied
 from backstay.repository.retention.break_holds import put_break_hold
 from backstay.repository.retention.reserved_space import keep_room
+from backstay.resolve.forwarding import report_forwarding
 from backstay.resolve.repositories import (
     Access,
     explain_loss,
+    full_location,
     opened_destination,
     opened_repository,
     opened_store,
@@ -181,6 +184,28 @@ class HostRepositories:
                 key = state.signing_key()
                 put_break_hold(repository, points[-1:], BreakKind.NEW_HOSTS, key, now=now, entropy=os.urandom)
 
+    def leave_forwarding(self, name: str, former_access: Access, now: datetime) -> None:
+        """Leave the forwarding note at the former location of `name`, if this host is moving to a copy of that repository.
+
+        `copy --switch` cannot sign the note on a machine that is not admitted. A failure is only reported, because the former
+        storage may no longer exist.
+        """
+        if not self._has_moved(name):
+            return
+        former = self._remembered[name]
+        try:
+            with self._store(name) as new_store, opened_store(former, former_access, _FEW_RETRIES) as old_store:
+                new = open_repository(new_store, ())
+                old = open_repository(old_store, ())
+                state = state_of(self._access, new)
+                if old.id != new.id or not state.has_signing_key() or read_forwarding(old) is not None:
+                    return
+                put_forwarding(old, full_location(self._cluster.places[name], self._access), state.signing_key(), now)
+                if read_forwarding(new) == read_forwarding(old):  # both locations are addresses of the same storage
+                    remove_forwarding(old)
+        except errors.BackstayError as problem:
+            self._reporter.note(f"could not leave a forwarding note at the former location of {name}: {problem.what}")
+
     def remember(self, found: list[str]) -> None:
         """Record the locations of the `found` repositories, and forget the names that the cluster no longer uses."""
         directory = StateDirectory(self._access.state_directory).cluster(self._cluster.name).repositories
@@ -216,6 +241,7 @@ class HostRepositories:
             location=location,
             presence=Presence.FOUND,
             remembered_at=self._remembered.get(name, ""),
+            forwarding=self._forwarding(name, repository),
             roots=repository.roots,
             is_admitted=is_admitted,
             has_revoked_key=own is not None and own.revoked is not None,
@@ -223,6 +249,14 @@ class HostRepositories:
             key_services=tuple(sorted({recipient.type for recipient in trust.recipients if recipient.is_service})),
             documents=repository.root_documents,
         )
+
+    def _forwarding(self, name: str, repository: Repository) -> str:
+        """Describe the forwarding note. An unverified note only prevents a move, because anyone with write access can forge it."""
+        note = read_forwarding(repository)
+        if note is None or (note.time is None and not self._has_moved(name)):
+            return ""
+        report_forwarding(repository)
+        return repository.forwarding
 
     def _require_mounted(self, location: str, path: str) -> None:
         try:

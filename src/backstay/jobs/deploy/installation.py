@@ -2,9 +2,10 @@
 
 import difflib
 import sys
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from functools import cached_property
 from pathlib import Path, PurePosixPath
 
@@ -36,7 +37,7 @@ from backstay.jobs.deploy.unit_variables import VariablesFile
 from backstay.resolve.host_root import host_root
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
-from backstay.resolve.saved_credentials import CREDENTIALS, own_variables
+from backstay.resolve.saved_credentials import CREDENTIALS, for_storage, own_variables
 from backstay.resolve.secret_directory import prepare_secret_directory, secret_directory
 from backstay.resolve.storage_credentials import has_login, reaches, without_storage_variables
 from backstay.runtime import file_status, machine
@@ -176,6 +177,31 @@ class Installation:
             file = self.unit_directory / name
             files[self._shown(file)] = _diff(_text_of(file), units[name])
         return files
+
+    def move_to(self, found: list[str], now: datetime) -> None:
+        """Record the locations of the `found` repositories, and leave a forwarding note at each former location."""
+        saved = self.variables_file.read()
+        for name in found:
+            self.repositories.leave_forwarding(name, self._access(for_storage(saved, name)), now)
+        self.repositories.remember(found)
+
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether an earlier `deploy` may have written files without starting the units with them."""
+        return file_status.exists(self._unfinished_marker)
+
+    @contextmanager
+    def changing(self) -> Iterator[None]:
+        """Set `is_unfinished` until the block has succeeded, so that the next `deploy` finishes a killed one."""
+        self.state.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._unfinished_marker.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        rewrite(LocalDisk(), self._unfinished_marker, b"", mode=0o600)
+        yield
+        self._unfinished_marker.unlink(missing_ok=True)
+
+    @property
+    def _unfinished_marker(self) -> Path:
+        return StateDirectory(self.state).cluster(self.cluster.name).unfinished_deployment
 
     def write_settings(self) -> None:
         """Write backstay.toml, the alert receivers and the credentials."""

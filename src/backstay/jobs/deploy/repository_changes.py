@@ -29,6 +29,8 @@ class RepositoryFacts:
     """The location at which the host has used a repository with this name; empty if it never has."""
     loss_advice: str = ""
     """How to rebuild the repository, if it is missing although the host has stored backups in it."""
+    forwarding: str = ""
+    """The description of a forwarding note that forbids this location; empty if there is none."""
     roots: tuple[str, ...] = ()
     is_admitted: bool = False
     has_revoked_key: bool = False
@@ -55,6 +57,22 @@ def is_to_be_created(name: str, facts: Mapping[str, RepositoryFacts]) -> bool:
         return True
     host = max(remembering, key=lambda host: bool(empty[host].loss_advice))
     raise _lost(name, host, empty[host])
+
+
+def require_current_location(name: str, facts: RepositoryFacts) -> None:
+    """Raise `RepositoryMissing` if the repository `name` has left its location in backstay.toml, as in a stale checkout."""
+    if not facts.forwarding:
+        return
+    raise errors.RepositoryMissing(
+        f"backstay.toml specifies a former location of the repository {name}",
+        where=facts.location,
+        why=facts.forwarding,
+        next_step=advice(
+            "update backstay.toml to the current location, for example with `git pull`. To move the backups back after that, "
+            "run `{}`",
+            suggest(OWN, "backstay copy {} {} --switch", name, facts.location),
+        ),
+    )
 
 
 def not_shared(name: str, host: str, location: str) -> errors.BackstayError:

@@ -6,11 +6,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.backups.agent.journal import RunJournal
 from backstay.backups.deploy.environment import needed_variables, storage_variables
 from backstay.backups.deploy.installed_options import installed_options
 from backstay.backups.deploy.systemd_install import UNITS
 from backstay.blobs.location import parse_location
 from backstay.config.model import Cluster, Configuration
+from backstay.durable import LocalDisk
 from backstay.jobs.deploy.deployments import deployment_from
 from backstay.jobs.deploy.unit_variables import VariablesFile
 from backstay.resolve.repositories import Access
@@ -29,16 +31,25 @@ def access_to_new_location(access: Access, configuration: Configuration, cluster
 
 
 class TimerCredentials:
-    """The variables of this command that the timer of `cluster` needs. `configuration` is the new content of `config`."""
+    """The variables of this command that the timer of `cluster` needs. `configuration` is the new content of `config`.
 
-    def __init__(self, config: Path, configuration: Configuration, cluster: Cluster, access: Access) -> None:
+    Only a command that `sets_up` backups saves them on a machine that does not take any yet, which may be an operator's laptop.
+    """
+
+    def __init__(
+        self, config: Path, configuration: Configuration, cluster: Cluster, access: Access, *, sets_up: bool = True
+    ) -> None:
         self._cluster = cluster
         self._access = access.of(configuration)
         deployment = deployment_from(configuration, cluster)
         self._given = needed_variables(deployment, access.environment)
         self._file = VariablesFile(access.root, cluster.name)
-        in_use = _configuration_in_use(cluster.name, access.root) or config
-        is_own = os.path.realpath(in_use) == os.path.realpath(config)  # a trial must not change the real backups
+        in_use = _configuration_in_use(cluster.name, access.root)
+        if in_use:  # a trial must not change the real backups
+            is_own = os.path.realpath(in_use) == os.path.realpath(config)
+        else:
+            journal = RunJournal(self._access.state_directory, cluster.name, LocalDisk())
+            is_own = sets_up or os.path.exists(self._file.path) or bool(journal.load().copies)
         self._may_save = bool(self._given) and is_own and self._file.is_writable
 
     @property

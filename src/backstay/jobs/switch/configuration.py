@@ -112,6 +112,7 @@ def timer_credentials(move: Move, access: Access) -> list[TimerCredentials]:
             move.configuration,
             cluster,
             access_to_new_location(access, move.configuration, cluster, move.name),
+            sets_up=False,
         )
         for cluster in move.configuration.clusters_of(move.name)
     ]
