@@ -248,6 +248,26 @@ def test_a_member_without_disk_space_does_not_become_the_leader(
     assert (fragmented(cluster), leader_of(cluster)) == ({full}, other)
 
 
+@pytest.mark.extended
+def test_a_member_that_crashes_after_its_turn_is_alerted_without_a_long_wait(
+    hosts: TimerHosts, cluster: EtcdCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    schedule(hosts, cluster)
+    defragment = Maintenance.defragment
+    names = {status.header.member_id: name for name, status in statuses(cluster).items()}
+
+    def crashing(maintenance: Maintenance, *, timeout_seconds: float) -> None:
+        defragment(maintenance, timeout_seconds=timeout_seconds)
+        cluster.members[names[maintenance.status().header.member_id]].kill()
+
+    monkeypatch.setattr(Maintenance, "defragment", crashing)
+    monkeypatch.setattr(online, "CATCHING_UP_SECONDS", 2)
+    monkeypatch.setattr(online, "PATIENCE_SECONDS", 30)
+    hosts.type("run", "--once")
+    assert any("is now unreachable" in alert["text"] for alert in hosts.alerts)
+    assert len(fragmented(cluster)) == 2
+
+
 def unreadable(*_: object) -> None:
     raise errors.StorageDenied("the backup cannot be read")
 

@@ -146,10 +146,17 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_fo
             client.maintenance.defragment(timeout_seconds=PATIENCE_SECONDS)
         except _UNKNOWN_OUTCOMES as problem:
             raise _unfinished(turn, f"the member may still be defragmenting: {problem.what}") from problem
+        last_response = clock.monotonic()
         for _ in poll(clock, timeout=begun + 2 * PATIENCE_SECONDS - clock.monotonic(), interval=_POLL_SECONDS):
             after = _size_when_serving(client)
             if after is not None:
                 return Defragmented(turn.name, str(turn.endpoint), turn.size, after, clock.monotonic() - begun)
+            # Only a member that is catching up gets the long wait, during which this host takes no backups and sends no alerts.
+            with suppress(errors.BackstayError):
+                client.maintenance.status()
+                last_response = clock.monotonic()
+            if clock.monotonic() - last_response > CATCHING_UP_SECONDS:
+                raise _unfinished(turn, "the member has finished, but is now unreachable")
     raise _unfinished(turn, "the member has finished, but does not answer reads")
 
 
