@@ -75,3 +75,8 @@ def test_pages_of_large_values_have_few_keys() -> None:
     first, *others = (len(page.items) for page in etcd.pages())
     assert first == 50
     assert max(others) == 4
+
+
+def test_the_limit_stays_bounded_after_small_values_because_large_ones_may_follow() -> None:
+    etcd = CountingEtcd(map(LAYOUTS["numbered"], range(5000)), b"small")
+    assert max(len(page.items) for page in etcd.pages()) == 400

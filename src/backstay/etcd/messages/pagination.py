@@ -20,10 +20,15 @@ DEFAULT_PAGE_KEYS = 1000
 
 _FIRST_PAGE_KEYS = 50
 """The limit of the first request for values, whose sizes are not known yet."""
+_MOST_VALUES = 400
+"""The highest limit of a request for values. Large values may follow small ones, and etcd builds each response in memory."""
 _PAGE_BYTES = 2 << 20
 _WINDOW_KEYS = 2000
 """The number of keys that a window should contain. Counting them costs etcd about as much as handling one more request."""
 _MOST_WINDOW_KEYS = 5 * _WINDOW_KEYS
+_WINDOW_VALUES = 750
+"""Requests for values have shorter pages, and therefore narrower windows."""
+_MOST_WINDOW_VALUES = 3 * _WINDOW_VALUES
 _GROWTH_BITS = 4
 """Faster growth would cross a gap in fewer requests, but etcd would count more of the keys behind the gap."""
 
@@ -43,11 +48,14 @@ class PageReader:
         self._key = prefix or FROM_KEY
         self._range_end = range_end or prefix_end(prefix)
         self._window_end = self._range_end
-        self._window = _Window()
+        keys_only = options.get("keys_only")
+        self._window = (
+            _Window(_WINDOW_KEYS, _MOST_WINDOW_KEYS) if keys_only else _Window(_WINDOW_VALUES, _MOST_WINDOW_VALUES)
+        )
         self._revision = revision
         self._options = options
-        self._page_keys = page_keys
-        self._limit = page_keys if options.get("keys_only") else min(page_keys, _FIRST_PAGE_KEYS)
+        self._page_keys = page_keys if keys_only else min(page_keys, _MOST_VALUES)
+        self._limit = page_keys if keys_only else min(page_keys, _FIRST_PAGE_KEYS)
         self._unread = 0
 
     def request(self) -> rpc.RangeRequest:
@@ -83,7 +91,7 @@ class PageReader:
 
     def _next_window_end(self) -> bytes:
         end = self._window.end_after(self._key)
-        if end is None or self._unread <= _WINDOW_KEYS:
+        if end is None or self._unread <= self._window.keys:
             return self._range_end
         return end if self._range_end == FROM_KEY else min(end, self._range_end)
 
@@ -91,7 +99,9 @@ class PageReader:
 class _Window:
     """The width of the next request. Keys are treated as binary fractions, and the width is 2 to the power of `-_bits`."""
 
-    def __init__(self) -> None:
+    def __init__(self, keys: int, most_keys: int) -> None:
+        self.keys = keys
+        self._most_keys = most_keys
         self._bits = 0
         self._was_too_wide = True
 
@@ -103,24 +113,24 @@ class _Window:
 
     def adjust(self, response: RangeResult) -> None:
         """Correct the width by the number of keys that etcd counted in the last window."""
-        is_too_wide = response.count > _MOST_WINDOW_KEYS
+        is_too_wide = response.count > self._most_keys
         if is_too_wide:
-            self._bits += round(math.log2(response.count / _WINDOW_KEYS))
+            self._bits += round(math.log2(response.count / self.keys))
             if self._was_too_wide and response.items:
                 # The keys share a long prefix, so that only the keys themselves show how dense they are.
-                self._bits = max(self._bits, _bits_for_density(response))
+                self._bits = max(self._bits, _bits_for_density(response, self.keys))
         elif not response.more:
             self._bits = max(0, self._bits - _GROWTH_BITS)
         self._was_too_wide = is_too_wide
 
 
-def _bits_for_density(page: RangeResult) -> int:
-    """Return the width of a window in which the keys are as dense as in `page`."""
+def _bits_for_density(page: RangeResult, keys: int) -> int:
+    """Return the width of a window for this number of `keys`, if they are as dense as in `page`."""
     first = page.items[0].key
     last = page.items[-1].key
     length = max(len(first), len(last))
     span = _number(last, length) - _number(first, length)
-    return 8 * length - (span * _WINDOW_KEYS // len(page.items)).bit_length()
+    return 8 * length - (span * keys // len(page.items)).bit_length()
 
 
 def _number(key: bytes, length: int) -> int:
