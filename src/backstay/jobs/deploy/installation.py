@@ -192,11 +192,15 @@ class Installation:
 
     @contextmanager
     def changing(self) -> Iterator[None]:
-        """Set `is_unfinished` until the block has succeeded, so that the next `deploy` finishes a killed one."""
+        """Set `is_unfinished` until the block has started the units, so that the next `deploy` finishes a killed one."""
         self.state.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._unfinished_marker.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         rewrite(LocalDisk(), self._unfinished_marker, b"", mode=0o600)
-        yield
+        try:
+            yield
+        except errors.FirstBackupFailed:  # raised after the units have started
+            self._unfinished_marker.unlink(missing_ok=True)
+            raise
         self._unfinished_marker.unlink(missing_ok=True)
 
     @property
