@@ -178,8 +178,8 @@ def test_a_directory_of_clusters_is_checked_completely_before_the_first_one_chan
 def test_no_repository_is_created_unless_all_hosts_share_its_location(
     laptop: Laptop, tmp_path: Path, etcd: Etcd
 ) -> None:
-    laptop.install("backstay", f'cd "$BACKSTAY_HOST_ROOT" && {backstay_with_unit_runner()}')
-    write_cluster(laptop, "fra", "/proc/self/cwd/backups", etcd)  # a different directory on each host
+    laptop.install("backstay", f'{backstay_with_unit_runner()} 9<"$BACKSTAY_HOST_ROOT"')
+    write_cluster(laptop, "fra", "/proc/self/fd/9/backups", etcd)  # a different directory on each host
     refused = laptop.error(*DEPLOY, "--config=clusters", "--root-key=recovery-near.txt")
     assert "cp2 does not find the repository far" in refused["what"]
     assert not [*tmp_path.glob("cp?/backups"), *tmp_path.glob("cp?/etc")]

@@ -223,3 +223,13 @@ def test_a_killed_deployment_is_finished_by_the_next_one(host: Host, monkeypatch
     assert host.deploy()["changed"]
     assert host.systemd.calls[:2] == ["daemon-reload", "start backstay-fra.service"]
     assert not host.deploy()["differs"]
+
+
+@pytest.mark.extended
+def test_another_address_of_the_same_storage_gets_no_forwarding_note(host: Host) -> None:
+    host.configure(far=host.root / "far")
+    host.deploy(*KIT)
+    (host.root / "link").symlink_to("far")
+    host.configure(far=host.root / "link")
+    assert host.deploy()["changed"]
+    assert not list(host.root.glob("far/moved/*"))
