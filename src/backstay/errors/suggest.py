@@ -61,7 +61,7 @@ _SUBJECTS = {
 WITH_STATE = frozenset((
     "admit", "archive", "backup", "check", "console", "copy", "delete", "deploy", "drill", "get", "hold", "import", "init",
     "keys", "kit", "kube", "list", "maintainers", "recipient", "recover", "repair", "report", "restore", "restore-keys",
-    "retention", "revoke", "run", "show", "status", "tag", "verify",
+    "retention", "revoke", "run", "show", "silence", "status", "tag", "verify",
 ))  # fmt: skip
 """The commands and groups that read --config and --state-dir."""
 WITH_CONFIG = frozenset(("config add", "config check", "config explain"))

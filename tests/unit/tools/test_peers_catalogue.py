@@ -37,7 +37,7 @@ def test_the_versions_file_names_the_other_servers_that_tests_need() -> None:
     assert set(tools) == {
         "age", "axe-core", "azurite", "helm", "minio", "kubernetes", "kubernetes-1.22", "kubernetes-1.30", "kubernetes-1.34",
         "promtool", "postfix", "alertmanager", "python-clients", "rclone", "restic", "sshd", "transit", "versitygw",
-        "patroni", "postgresql", "provisioner",
+        "ansible", "patroni", "postgresql", "provisioner",
     }  # fmt: skip
     gateway = tools["versitygw"]
     module = catalogue.module_directory(gateway)
