@@ -46,7 +46,7 @@ def test_one_host_is_enough_to_prevent_the_creation(second: RepositoryFacts, adv
 
 
 @pytest.mark.parametrize(
-    "writers", [(), (("cp1", False),), (("cp1", True), ("cp1-2", False)), (("cp10", True),), (("cp1-2", True),)]
+    "writers", [(), (("cp1", False),), (("cp1", False), ("cp1-2", False)), (("cp10", True),), (("cp1-2", True),)]
 )
 def test_a_new_or_replaced_host_is_admitted(writers: tuple[tuple[str, bool], ...]) -> None:
     assert needs_admission("far", "cp1", "cp1", facts(Presence.FOUND, writers=writers))
@@ -55,7 +55,12 @@ def test_a_new_or_replaced_host_is_admitted(writers: tuple[tuple[str, bool], ...
 
 @pytest.mark.parametrize(
     "more",
-    [{"has_revoked_key": True}, {"writers": (("cp1", True),)}, {"writers": (("cp1", False), ("cp1-2", True))}],
+    [
+        {"has_revoked_key": True},
+        {"writers": (("cp1", True),)},
+        {"writers": (("cp1", False), ("cp1-2", True))},
+        {"writers": (("cp1", True), ("cp1-2", False))},
+    ],
 )
 def test_a_revoked_host_is_not_readmitted_even_without_its_key(more: dict[str, Any]) -> None:
     with pytest.raises(errors.HostRefused, match="revoked"):

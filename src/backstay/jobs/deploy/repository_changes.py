@@ -130,11 +130,17 @@ def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *,
 
 
 def _is_revoked(label: str, writers: Sequence[tuple[str, bool]]) -> bool:
-    """Check the newest writer with this label. A replaced host has the label of its predecessor with a number."""
-    if all(name != label for name, _ in writers):
+    """Check whether the newest writer with this label, or its newest possible successor, has been revoked.
+
+    A replaced host gets the label of its predecessor with a number. But `cp-2` may also be a different host from `cp`, so an active
+    writer with such a label does not cancel a revocation.
+    """
+    exact = [is_revoked for name, is_revoked in writers if name == label]
+    if not exact:
         return False
     same_host = re.compile(rf"{re.escape(label)}(-[0-9]+)?")
-    return [is_revoked for name, is_revoked in writers if same_host.fullmatch(name)][-1]
+    related = [is_revoked for name, is_revoked in writers if same_host.fullmatch(name)]
+    return exact[-1] or related[-1]
 
 
 def common_recipients(models: Sequence[Sequence[TrustedRecipient]]) -> tuple[TrustedRecipient, ...]:
