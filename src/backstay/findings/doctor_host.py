@@ -5,391 +5,390 @@ from backstay.errors.findings import FindingKind, Severity
 SERVER_REFUSES = FindingKind(
     "server-refuses",
     Severity.ERROR,
-    "k3s or RKE2 exits at each start. Its log names the reason: a setting, the token, a file, or the members of the cluster.",
-    "correct the problem that the log names, then start the server",
+    "k3s or RKE2 exits on every start. Its log reports a problem with a setting, the token, a file or the cluster membership.",
+    "fix the problem reported in the log, then start the server",
 )
 
 CHECK_NOT_RUN = FindingKind(
     "check-not-run",
     Severity.NOTE,
-    "doctor has skipped a check, because it could not read a file or reach a server that the check needs.",
-    "run `sudo backstay doctor` on the host where etcd runs; if etcd's data is in an unusual directory, add "
-    "--data-dir DIR",
+    "doctor skipped a check because it could not read a required file or reach a required server.",
+    "run `sudo backstay doctor` on the etcd host; if the etcd data is in a non-standard directory, add --data-dir DIR",
 )
 NO_INSTALLATION = FindingKind(
     "no-installation",
     Severity.ERROR,
-    "No etcd was found in the usual places of this host. It may run on another host, or somebody may have moved its manifest "
-    "away.",
-    "run doctor on the host where etcd runs; or add --endpoints URL for a running etcd, --data-dir DIR for its data, or "
-    "--snapshot FILE for a backup",
+    "etcd was not found in any of the standard locations on this host. It may be running on another host, or its "
+    "manifest may have been moved.",
+    "run doctor on the etcd host, or specify a running etcd with --endpoints URL, a data directory with --data-dir "
+    "DIR, or a backup with --snapshot FILE",
 )
 MANAGER_WAITS = FindingKind(
     "manager-waits",
     Severity.ERROR,
-    "The etcd-manager of kops has not started etcd yet.",
-    "read the end of /var/log/etcd.log: etcd-manager may be waiting for its volume, for the other hosts, or for a command to "
-    "restore a backup",
+    "The kops etcd-manager has not started etcd yet.",
+    "check the end of /var/log/etcd.log: etcd-manager may be waiting for its volume, for the other hosts or for a "
+    "restore command",
 )
 NOTHING_STARTS_ETCD = FindingKind(
     "nothing-starts-etcd",
     Severity.ERROR,
-    "Nothing on this host starts etcd: its container, systemd unit or manifest is gone. Its data still exists.",
-    "copy the data directory first, because an installer may delete it; then install etcd again with the original installer of "
-    "this cluster, and specify the same data directory",
+    "This host no longer has a container, systemd unit or manifest to start etcd. The etcd data still exists.",
+    "make a copy of the data directory first, because an installer may delete it; then reinstall etcd with the "
+    "cluster's original installer, using the same data directory",
 )
 UNIT_UNREADABLE = FindingKind(
     "unit-unreadable",
     Severity.ERROR,
-    "systemd cannot start etcd, because etcd's unit has a mistake, or names a file that does not exist.",
-    "create the missing file, or correct the unit; then run `sudo systemctl daemon-reload`, and start etcd",
+    "systemd cannot start etcd because the unit file is invalid or refers to a file that does not exist.",
+    "create the missing file or fix the unit, then run `sudo systemctl daemon-reload` and start etcd",
 )
 SEVERAL_INSTALLATIONS = FindingKind(
     "several-installations",
     Severity.WARNING,
-    "This host has more than one etcd or data directory. If you repair the wrong one, you can lose data.",
-    "run doctor with --data-dir DIR, where DIR is the data directory of the etcd that you mean; --etcd-servers in the API "
-    "server's manifest shows which etcd Kubernetes uses",
+    "This host has more than one etcd instance or data directory. Repairing the wrong one can cause data loss.",
+    "run doctor with --data-dir DIR, where DIR is the data directory of the etcd instance to check; --etcd-servers "
+    "in the API server manifest shows which instance Kubernetes uses",
 )
 NO_ETCD_HERE = FindingKind(
     "no-etcd-here",
     Severity.NOTE,
-    "This k3s or RKE2 server stores its Kubernetes objects in another database or on other hosts, so there is no etcd to check "
-    "here.",
-    "back up that database; if it is SQLite, stop the server and copy `server/db` and `server/token` from the "
-    "server's data directory",
+    "This k3s or RKE2 server stores its Kubernetes objects in a different database or on other hosts, so there is no "
+    "local etcd to check.",
+    "back up that database instead; for SQLite, stop the server and copy `server/db` and `server/token` from its "
+    "data directory",
 )
 SERVER_NOT_RUNNING = FindingKind(
     "server-not-running",
     Severity.ERROR,
-    "The k3s or RKE2 server of this host does not run.",
-    "start the server with `sudo systemctl start UNIT`, where UNIT is its systemd unit; if it exits again, `sudo journalctl -u "
-    "UNIT` shows why",
+    "The k3s or RKE2 server on this host is not running.",
+    "start the server with `sudo systemctl start UNIT`, where UNIT is its systemd unit; if it exits again, check "
+    "`sudo journalctl -u UNIT` for the reason",
 )
 PERMISSION_MISSING = FindingKind(
     "permission-missing",
     Severity.WARNING,
-    "This user has no permission to read etcd's settings or data, so doctor cannot check them.",
+    "The current user does not have permission to read the etcd configuration or data, so doctor cannot check them.",
     "run `sudo backstay doctor`",
 )
 UNIT_MASKED = FindingKind(
     "unit-masked",
     Severity.ERROR,
-    "systemd does not start etcd, because somebody has masked etcd's unit. etcd's data still exists.",
-    "if this unit should run etcd, remove the mask with `sudo backstay doctor --fix`",
+    "systemd cannot start etcd because the unit is masked. The etcd data still exists.",
+    "if this unit is supposed to run etcd, unmask it with `sudo backstay doctor --fix`",
 )
 RECOVERY_OPEN = FindingKind(
     "recovery-open",
     Severity.ERROR,
-    "A recovery of this host was started with `backstay recover`, but is not finished. It may have moved manifests or "
-    "data.",
-    "to finish an interrupted recovery, run `sudo backstay recover --resume`. To undo it, or to finish an interrupted rollback, "
-    "run `sudo backstay recover --rollback`. If this host only waits after --stand-by, continue the recovery on the other "
-    "hosts",
+    "A recovery was started on this host with `backstay recover` but has not finished. It may have moved manifests or data.",
+    "to finish an interrupted recovery, run `sudo backstay recover --resume`. To undo it, or to finish an "
+    "interrupted rollback, run `sudo backstay recover --rollback`. If this host is on standby (--stand-by), continue "
+    "the recovery on the other hosts",
 )
 PKI_NOT_RESTORED = FindingKind(
     "pki-not-restored",
     Severity.WARNING,
-    "The recovered cluster runs with other keys than it had, so its nodes and users are locked out. A new installation has "
-    "made these keys, and the recovery has left them in place.",
-    "`sudo backstay recover --pki restore` puts the saved keys back. If all nodes and users have the new ones, add this code to "
-    "`accept_warnings` instead",
+    "Nodes and users are locked out because the recovered cluster is not using its original PKI keys. A new "
+    "installation generated different keys, and the recovery left them in place.",
+    "run `sudo backstay recover --pki restore` to restore the keys from the backup. If all nodes and users have "
+    "already switched to the new keys, add this code to `accept_warnings` instead",
 )
 REPAIR_OPEN = FindingKind(
     "repair-open",
     Severity.ERROR,
-    "A repair of this host was started with `backstay doctor --fix`, but is not finished.",
-    "`sudo backstay doctor --fix` finishes the repair; `sudo backstay doctor --undo` takes it back",
+    "A repair was started on this host with `backstay doctor --fix` but has not finished.",
+    "run `sudo backstay doctor --fix` to finish the repair, or `sudo backstay doctor --undo` to undo it",
 )
 
 LAST_ERROR = FindingKind(
     "etcd-last-error",
     Severity.NOTE,
-    "The log of etcd ends with an error that doctor does not know.",
-    "read the lines before the error in etcd's log; `backstay explain MESSAGE` may explain the error",
+    "The etcd log ends with an error that doctor does not recognise.",
+    "check the lines before the error in the etcd log, or try `backstay explain MESSAGE`",
 )
 SERVER_FAILED = FindingKind(
     "server-failed",
     Severity.ERROR,
-    "k3s or RKE2 exits soon after its start, for a reason that doctor does not know.",
-    "in the journal of the server, read the lines before its last error",
+    "k3s or RKE2 exits shortly after starting, and doctor could not determine why.",
+    "check the lines before the last error in the server's journal",
 )
 
 ETCD_NOT_RUNNING = FindingKind(
     "etcd-not-running",
     Severity.ERROR,
-    "etcd is installed on this host, but does not run.",
-    "if doctor reports other errors, repair them first; then start etcd (static pod: `sudo systemctl restart kubelet`; "
+    "etcd is installed on this host but is not running.",
+    "fix any other errors that doctor reports, then start etcd (static pod: `sudo systemctl restart kubelet`; "
     "systemd: `sudo systemctl start etcd`)",
 )
 ETCD_NOT_LISTENING = FindingKind(
     "etcd-not-listening",
     Severity.ERROR,
-    "etcd runs, but does not answer clients yet: it is still starting, or waits for the other members.",
-    "wait a minute; if etcd still does not answer, read the end of its log",
+    "etcd is running but not yet responding to clients: it is still starting or is waiting for the other members.",
+    "wait a minute; if etcd is still not responding, check the end of its log",
 )
 PROCESS_STOPPED = FindingKind(
     "process-stopped",
     Severity.ERROR,
-    "A signal has suspended the process of etcd: the process still exists, but does nothing.",
-    "resume the process with the signal CONT, as `sudo backstay doctor --fix` does",
+    "The etcd process has been suspended by a signal: it still exists but is not executing.",
+    "resume the process by sending it SIGCONT or running `sudo backstay doctor --fix`",
 )
 CREDENTIALS_REFUSED = FindingKind(
     "credentials-refused",
     Severity.ERROR,
-    "etcd's port is open, but the credentials that doctor uses fail.",
-    "run `sudo backstay doctor`, so that doctor can read etcd's TLS keys; or name other credentials with --cacert, --cert and "
-    "--key, or with --user",
+    "The etcd port is open, but doctor could not authenticate with its credentials.",
+    "run `sudo backstay doctor` so that it can read the etcd TLS keys, or specify other credentials with --cacert, "
+    "--cert and --key, or with --user",
 )
 PROCESSOR_UNSUPPORTED = FindingKind(
     "processor-unsupported",
     Severity.ERROR,
-    "etcd does not start on this type of processor unless the environment variable ETCD_UNSUPPORTED_ARCH allows it.",
-    "in etcd's manifest or unit, set ETCD_UNSUPPORTED_ARCH to the processor type that etcd's log shows, such as `arm`",
+    "etcd does not start on this CPU architecture unless the ETCD_UNSUPPORTED_ARCH environment variable is set.",
+    "in the etcd manifest or unit, set ETCD_UNSUPPORTED_ARCH to the architecture shown in the etcd log, such as `arm`",
 )
 FEW_FILES = FindingKind(
     "few-files",
     Severity.ERROR,
-    "etcd does not start, because its limit of open files is too low.",
-    "set LimitNOFILE=65536 in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
+    "etcd cannot start because its open file limit is too low.",
+    "set LimitNOFILE=65536 in the etcd unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
 DATABASE_LOCKED = FindingKind(
     "database-locked",
     Severity.ERROR,
-    "Another process has locked etcd's database or write-ahead log. etcd cannot start until that process releases the lock.",
-    "end the process that holds the lock; often it is a second etcd, or a tool that reads the database",
+    "Another process holds a lock on the etcd database or WAL. etcd cannot start until that process releases the lock.",
+    "stop the process that holds the lock; it is often a second etcd or a tool that reads the database",
 )
 PROGRAM_UNUSABLE = FindingKind(
     "program-unusable",
     Severity.ERROR,
-    "systemd cannot run the program in etcd's unit: for example, the program is not executable, or a file, directory or user "
-    "that the unit names does not exist.",
-    "create the missing file, directory or user, or correct etcd's unit and run `sudo systemctl daemon-reload`; then start etcd",
+    "systemd cannot run the command in the etcd unit: for example, the binary is not executable, or the unit refers "
+    "to a file, directory or user that does not exist.",
+    "create the missing file, directory or user, or fix the etcd unit and run `sudo systemctl daemon-reload`; then start etcd",
 )
 CONTAINER_UNUSABLE = FindingKind(
     "container-unusable",
     Severity.ERROR,
-    "docker has created etcd's container, but cannot start it. A common cause is that the word `etcd` is missing before etcd's "
-    "flags, so docker takes the first flag for the name of the program.",
-    "read docker's error message, and correct the problem that it names. If docker tries to run a flag as a program, write "
-    "`etcd` between the name of the image and the flags",
+    "Docker created the etcd container but cannot start it. A common cause is that `etcd` is missing before the "
+    "flags in the container command, so Docker tries to execute the first flag.",
+    "fix the problem reported in Docker's error message. If Docker is trying to execute a flag, add `etcd` between "
+    "the image name and the flags",
 )
 OUT_OF_MEMORY = FindingKind(
     "out-of-memory",
     Severity.ERROR,
-    "etcd ends abruptly, because it needs more memory than this host has, or than its systemd unit or container "
-    "may use.",
-    "give etcd more memory: raise MemoryMax= in its systemd unit or the memory limit of its container, or stop other "
-    "programs on this host",
+    "etcd is running out of memory: it needs more than this host has, or more than its systemd unit or container allows.",
+    "give etcd more memory: increase MemoryMax= in its systemd unit or its container memory limit, or stop other "
+    "processes on this host",
 )
 SERVICE_TYPE_WRONG = FindingKind(
     "service-type-wrong",
     Severity.ERROR,
-    "systemd stops etcd after the start timeout, because the Type= in etcd's unit is wrong: systemd waits until the program "
-    "forks or exits, and etcd does neither.",
-    "set Type=notify in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
+    "systemd stops etcd after the start timeout because the unit has the wrong Type=: systemd waits for the process "
+    "to fork or exit, and etcd does neither.",
+    "set Type=notify in the etcd unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
 MEMORY_REFUSED = FindingKind(
     "memory-refused",
     Severity.ERROR,
-    "The kernel refuses to map etcd's database into memory. By default, etcd reserves 10 GiB of virtual memory for the "
+    "The kernel refused to memory-map the etcd database. By default, etcd reserves 10 GiB of virtual memory for the "
     "database, although it usually uses far less.",
-    "delete `ulimit -v` from etcd's start script, or LimitAS= from its unit; after a change of the unit, run `sudo systemctl "
-    "daemon-reload`; then start etcd",
+    "remove `ulimit -v` from the etcd start script or LimitAS= from its unit; if you change the unit, run `sudo "
+    "systemctl daemon-reload`; then start etcd",
 )
 THREADS_REFUSED = FindingKind(
     "threads-refused",
     Severity.ERROR,
-    "etcd cannot create threads, because the process limit of its unit, its user or its container is too low, or because an old "
-    "container runtime forbids the necessary system call.",
-    "set TasksMax=infinity and LimitNPROC=infinity in etcd's unit, and run `sudo systemctl daemon-reload`; for a container, "
-    "raise its limit of processes, or update docker and libseccomp",
+    "etcd cannot create threads because the process limit for its unit, user or container is too low, or because an "
+    "old container runtime blocks the required system call.",
+    "set TasksMax=infinity and LimitNPROC=infinity in the etcd unit and run `sudo systemctl daemon-reload`; for a "
+    "container, increase its PID limit or update Docker and libseccomp",
 )
 PROGRAM_INCOMPATIBLE = FindingKind(
     "program-incompatible",
     Severity.ERROR,
-    "The program of etcd does not run on this host: it is built for another processor, or it needs another C library.",
-    "install etcd's official release for the processor of this host. That release needs no C library. If this host is a virtual "
-    "machine, also try the CPU type `host` in the hypervisor",
+    "The etcd binary cannot run on this host: it was built for a different CPU or requires a different C library.",
+    "install the official etcd release for this host's architecture, which does not depend on a C library. If this "
+    "host is a virtual machine, also try setting the CPU type to `host` in the hypervisor",
 )
 DEPENDENCY_FAILED = FindingKind(
     "dependency-failed",
     Severity.ERROR,
-    "systemd has not started etcd, because etcd's unit depends on a unit that has failed, such as the mount of a disk.",
-    "`systemctl list-units --failed` shows the other unit: repair and start it, then start etcd",
+    "systemd has not started etcd because a unit that it depends on, such as a disk mount, has failed.",
+    "find the failed unit with `systemctl list-units --failed`, fix and start it, then start etcd",
 )
 NOTICE_IGNORED = FindingKind(
     "notice-ignored",
     Severity.ERROR,
-    "systemd stops etcd after the start timeout. etcd has reported that it is ready, but systemd ignores this report, because "
-    "the unit starts etcd through a shell or another program.",
-    "set NotifyAccess=all in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
+    "systemd stops etcd after the start timeout. etcd sends its readiness notification, but systemd ignores it "
+    "because the unit starts etcd through a shell or another wrapper.",
+    "set NotifyAccess=all in the etcd unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
 UNIT_COMMAND_FAILED = FindingKind(
     "unit-command-failed",
     Severity.ERROR,
-    "systemd does not start etcd, or stops it again, because another command of its unit fails (ExecStartPre=, ExecStartPost=).",
-    "`systemctl status UNIT` shows the command and its message: remove the cause of its failure, or correct the unit and run "
+    "systemd cannot start etcd, or stops it after starting, because another command in the unit (ExecStartPre= or "
+    "ExecStartPost=) is failing.",
+    "run `systemctl status UNIT` to see the failing command and its output. Fix the cause, or fix the unit and run "
     "`sudo systemctl daemon-reload`; then start etcd",
 )
 SOLVED = FindingKind(
     "last-failure-solved",
     Severity.NOTE,
-    "etcd has exited because of a problem that no longer exists, and has not started since.",
-    "start etcd; if it exits again, run `sudo backstay doctor` again",
+    "etcd exited because of a problem that has since been resolved, but has not been restarted.",
+    "start etcd; if it exits again, rerun `sudo backstay doctor`",
 )
 
 FLAG_UNKNOWN = FindingKind(
     "flag-unknown",
     Severity.ERROR,
-    "etcd exits at once, because it is started with a flag that this release does not have.",
-    "in etcd's manifest or unit, delete the flag or use its new name; or start a release that has the flag",
+    "etcd exits immediately because it is started with a flag that this version does not support.",
+    "remove the flag from the etcd manifest or unit, or use its new name; alternatively, run a version that supports the flag",
 )
 FLAG_INVALID = FindingKind(
     "flag-invalid",
     Severity.ERROR,
-    "etcd exits at once, because one of its settings has a wrong value or contradicts another setting.",
-    "correct the value in the manifest, unit or settings file, then start etcd",
+    "etcd exits immediately because a setting has an invalid value or conflicts with another setting.",
+    "fix the value in the manifest, unit or configuration file, then start etcd",
 )
 FLAG_SET_TWICE = FindingKind(
     "flag-set-twice",
     Severity.ERROR,
-    "etcd exits at once, because a setting is given twice: as a flag and as an ETCD_ variable.",
-    "delete either the flag or the variable, then start etcd",
+    "etcd exits immediately because a setting is specified both as a flag and as an ETCD_ environment variable.",
+    "remove either the flag or the environment variable, then start etcd",
 )
 SETTINGS_UNREADABLE = FindingKind(
     "settings-unreadable",
     Severity.ERROR,
-    "etcd exits at once, because its settings file (--config-file) is not valid YAML.",
-    "correct the error in the settings file, then start etcd",
+    "etcd exits immediately because its configuration file (--config-file) is not valid YAML.",
+    "fix the error in the configuration file, then start etcd",
 )
 OWN_NAME_MISSING = FindingKind(
     "own-name-missing",
     Severity.ERROR,
-    "etcd has no data yet and cannot start, because --initial-cluster does not list this member with its name and "
-    "peer address.",
-    "add NAME=URL to --initial-cluster, with the values of --name and --initial-advertise-peer-urls; if etcd already has "
-    "data in another directory, correct --data-dir instead",
+    "etcd has no data yet and cannot start because --initial-cluster does not include this member's name and peer URL.",
+    "add NAME=URL to --initial-cluster, using the values of --name and --initial-advertise-peer-urls; if etcd "
+    "already has data in another directory, fix --data-dir instead",
 )
 DISCOVERY_FAILED = FindingKind(
     "discovery-failed",
     Severity.ERROR,
-    "etcd has no data and cannot start, because it gets no list of members from the discovery service or from DNS.",
-    "list the members in --initial-cluster instead; or create a new discovery token, because a token works for only one "
-    "cluster; or correct the SRV records in DNS",
+    "etcd has no data and cannot start because it cannot get a member list from the discovery service or DNS.",
+    "list the members in --initial-cluster instead, create a new discovery token (each token works for only one "
+    "cluster), or fix the DNS SRV records",
 )
 FORCE_NEW_CLUSTER = FindingKind(
     "force-new-cluster",
     Severity.WARNING,
-    "etcd is started with --force-new-cluster: each start removes all other members from the cluster, and loses the "
-    "writes that only those members have.",
-    "delete --force-new-cluster from the manifest, unit or settings file before etcd starts again",
+    "etcd is configured with --force-new-cluster, so every start removes all other members from the cluster and "
+    "discards any writes that exist only on those members.",
+    "remove --force-new-cluster from the manifest, unit or configuration file before etcd next starts",
 )
 
 CERTIFICATE_EXPIRED = FindingKind(
     "certificate-expired",
     Severity.ERROR,
-    "A certificate has expired, so TLS connections that use it fail.",
-    "make sure that the clock of this host is right. Then renew the certificate, and restart etcd and the rest of the control "
-    "plane. With kubeadm, `sudo kubeadm certs renew all` renews the certificates. With k3s and RKE2, a restart renews them. "
-    "Neither method renews the certificate of a CA",
+    "A certificate has expired, so TLS connections that use it are failing.",
+    "check that this host's clock is correct, then renew the certificate and restart etcd and the rest of the "
+    "control plane. With kubeadm, run `sudo kubeadm certs renew all`; k3s and RKE2 renew certificates when they "
+    "restart. Neither method renews CA certificates",
 )
 CERTIFICATE_NOT_YET_VALID = FindingKind(
     "certificate-not-yet-valid",
     Severity.ERROR,
-    "TLS connections fail, because a certificate is not valid yet. Usually the clock of this host is behind.",
-    "compare the output of `date -u` with another clock, and correct the clock of this host; only if the clock is right, "
-    "create the certificate again",
+    "TLS connections are failing because a certificate is not yet valid. This usually means that this host's clock is behind.",
+    "compare the output of `date -u` with a reliable clock and correct this host's time; reissue the certificate "
+    "only if the time is already correct",
 )
 CERTIFICATE_EXPIRES_NOW = FindingKind(
     "certificate-expires-now",
     Severity.ERROR,
-    "A certificate expires within seven days. After that, TLS connections that use it fail.",
-    "renew the certificate today, and restart etcd and the rest of the control plane. With kubeadm, `sudo kubeadm certs renew "
-    "all` renews the certificates. With k3s and RKE2, a restart renews them. Neither method renews the certificate of a CA",
+    "A certificate expires within 7 days. Once it expires, TLS connections that use it will fail.",
+    "renew the certificate today, then restart etcd and the rest of the control plane. With kubeadm, run `sudo "
+    "kubeadm certs renew all`; k3s and RKE2 renew certificates when they restart. Neither method renews CA "
+    "certificates",
 )
 CERTIFICATE_EXPIRES_SOON = FindingKind(
     "certificate-expires-soon",
     Severity.WARNING,
-    "A certificate expires within thirty days. After that, TLS connections that use it fail.",
-    "renew the certificate in time, and restart etcd and the rest of the control plane. With kubeadm, `sudo kubeadm certs renew "
-    "all` renews the certificates. With k3s and RKE2, a restart renews them. Neither method renews the certificate of a CA",
+    "A certificate expires within 30 days. Once it expires, TLS connections that use it will fail.",
+    "renew the certificate before it expires, then restart etcd and the rest of the control plane. With kubeadm, run "
+    "`sudo kubeadm certs renew all`; k3s and RKE2 renew certificates when they restart. Neither method renews CA "
+    "certificates",
 )
 CERTIFICATE_NAMES = FindingKind(
     "certificate-names",
     Severity.ERROR,
-    "A client or another member refuses a certificate, because the certificate does not contain the name or IP address of its "
-    "host.",
-    "create a new certificate that also contains the missing names and addresses",
+    "A client or another member is rejecting a certificate because it does not include the host's name or IP address.",
+    "issue a new certificate that includes the missing hostnames and IP addresses",
 )
 CERTIFICATE_ISSUER = FindingKind(
     "certificate-issuer",
     Severity.ERROR,
-    "TLS connections fail, because a certificate was not signed by the CA that the other side trusts.",
-    "sign a new certificate with the CA that the other side trusts, or make the other side trust the CA that signed this "
-    "certificate. A common cause is a mix of files from before and after a reinstallation",
+    "TLS connections are failing because a certificate was not signed by a CA that the other side trusts.",
+    "issue a new certificate from the CA that the other side trusts, or configure the other side to trust the CA "
+    "that signed this certificate. A common cause is mixing files from before and after a reinstallation",
 )
 CERTIFICATE_KEY = FindingKind(
     "certificate-key",
     Severity.ERROR,
-    "A private key does not belong to its certificate, so etcd or the API server cannot use the two files.",
-    "put back the private key that was created with this certificate, or create both files again. A common cause is a mix of "
+    "A private key does not match its certificate, so etcd or the API server cannot use the key pair.",
+    "restore the private key that belongs to this certificate, or regenerate both files. A common cause is mixing "
     "files from before and after a reinstallation",
 )
 CERTIFICATE_UNREADABLE = FindingKind(
     "certificate-unreadable",
     Severity.ERROR,
-    "etcd or the API server cannot start, because a certificate or a private key in its settings is missing or not valid.",
-    "put the file back. If it is lost, kubeadm can create it again: move the certificate and its key away, then run `sudo "
-    "kubeadm init phase certs all --config FILE`, where FILE is the cluster's kubeadm configuration. This needs the CA's "
-    "private key. Never move the files of a CA away",
+    "etcd or the API server cannot start because a configured certificate or private key is missing or invalid.",
+    "restore the file. If it is lost, regenerate it with kubeadm: move the certificate and its key aside, then run "
+    "`sudo kubeadm init phase certs all --config FILE`, where FILE is the cluster's kubeadm configuration. This "
+    "requires the CA private key. Never move the CA files aside",
 )
 CERTIFICATE_USAGE = FindingKind(
     "certificate-usage",
     Severity.ERROR,
-    "The members of etcd refuse each other (`certificate specifies an incompatible key usage`). Each member is both a server and "
-    "a client of the others, but this peer certificate is valid only for a server.",
-    "create the peer certificate again, with both extended key usages: serverAuth and clientAuth",
+    "The etcd members are rejecting each other's connections (`certificate specifies an incompatible key usage`). "
+    "Each member acts as both a server and a client to its peers, but this peer certificate is valid only for server "
+    "authentication.",
+    "reissue the peer certificate with both the serverAuth and clientAuth extended key usages",
 )
 CERTIFICATE_REFUSED = FindingKind(
     "certificate-refused",
     Severity.ERROR,
-    "Another member refuses the peer certificate of this member (`remote error: tls: bad certificate`). Only the log of the "
-    "other member has the reason.",
-    "run `sudo backstay doctor` on the host of the other member, or read the log of its etcd",
+    "Another member is rejecting this member's peer certificate (`remote error: tls: bad certificate`). The reason "
+    "is logged only on the other member.",
+    "run `sudo backstay doctor` on the other member's host, or check the etcd log there",
 )
 PEER_CERTIFICATE_WRONG = FindingKind(
     "peer-certificate-wrong",
     Severity.ERROR,
-    "This host cannot connect to another member, because of a certificate on that member's host. The certificates on this host "
-    "are valid.",
-    "run `sudo backstay doctor` on the host of the other member",
+    "This host cannot connect to another member because of a certificate problem on that member's host. The "
+    "certificates on this host are valid.",
+    "run `sudo backstay doctor` on the other member's host",
 )
 CERTIFICATE_NOT_LOADED = FindingKind(
     "certificate-not-loaded",
     Severity.WARNING,
-    "The certificates were renewed, but pods of the control plane still run with the old ones. These pods can fail when the old "
-    "certificates expire.",
-    "restart the static pods, as `sudo backstay doctor --fix` does; a restart of the kubelet does not restart them",
+    "The certificates were renewed, but control-plane pods are still using the old ones. These pods may fail when "
+    "the old certificates expire.",
+    "restart the static pods with `sudo backstay doctor --fix`; restarting the kubelet does not restart them",
 )
 AUTHORITY_NOT_LOADED = FindingKind(
     "authority-not-loaded",
     Severity.ERROR,
-    "etcd refuses certificates of its new CA, because it reads the CA only when it starts.",
-    "restart etcd on each host, and then its clients, such as the API server",
+    "etcd is rejecting certificates signed by its new CA because it loads the CA only at startup.",
+    "restart etcd on each host, then restart its clients, such as the API server",
 )
 CLOCK_UNSYNCHRONIZED = FindingKind(
     "clock-unsynchronized",
     Severity.WARNING,
-    "No program synchronizes the clock of this host. If the clock is wrong, valid certificates can be refused as expired or "
-    "not yet valid.",
-    "install and start chrony or systemd-timesyncd; if `date -u` shows the right time, this can wait until after a recovery",
+    "The clock on this host is not synchronised. If the time is wrong, valid certificates may be rejected as expired "
+    "or not yet valid.",
+    "install and start chrony or systemd-timesyncd; if `date -u` shows the correct time, this can wait until after a recovery",
 )
 
 INSTALLATION_UNREADABLE = FindingKind(
     "installation-unreadable",
     Severity.WARNING,
-    "A configuration file of an etcd on this host cannot be read, or has a mistake.",
-    "correct the file; if only root may read it, run the command with sudo. To connect without this file, specify etcd's "
-    "address and the certificates with --endpoints, --cacert, --cert and --key",
+    "An etcd configuration file on this host is unreadable or invalid.",
+    "fix the file, or run the command with sudo if only root can read it. To connect without this file, specify the "
+    "etcd endpoint and certificates with --endpoints, --cacert, --cert and --key",
 )

@@ -5,315 +5,322 @@ from backstay.errors.findings import FindingKind, Severity
 DATABASE_DAMAGED = FindingKind(
     "database-damaged",
     Severity.ERROR,
-    "A database of etcd is damaged: etcd panics when it reads the file, or would serve wrong data.",
-    "do not delete the data directory, because its write-ahead log may have the newest writes; `sudo backstay doctor` names the "
-    "best source for a recovery: another member, this member's own files, or a backup",
+    "An etcd database is corrupt: etcd will either panic when reading it or serve incorrect data.",
+    "do not delete the data directory, because its WAL may contain the most recent writes; run `sudo backstay "
+    "doctor` to find the best source to recover from: another member, this member's own files or a backup",
 )
 LOG_EMPTY = FindingKind(
     "log-empty",
     Severity.ERROR,
-    "etcd was interrupted at its first start, so its write-ahead log has no list of members. Now etcd ignores --initial-cluster, "
-    "and never elects a leader. This member has never stored a key.",
-    "move the subdirectory `member/` out of the data directory, and restart etcd. `sudo backstay doctor` says whether --fix can "
-    "do that for you, or whether there is a backup to recover instead",
+    "etcd was interrupted during its first start, so its WAL does not contain a member list. As a result, etcd "
+    "ignores --initial-cluster and never elects a leader. This member has never stored any keys.",
+    "move the `member/` subdirectory out of the data directory and restart etcd. `sudo backstay doctor` reports "
+    "whether --fix can do this for you, or whether there is a backup to recover from instead",
 )
 DATA_ELSEWHERE = FindingKind(
     "data-elsewhere",
     Severity.ERROR,
-    "etcd is configured to use a data directory that is missing or nearly empty, but another directory on this host has data. "
-    "Often somebody has moved the data without changing --data-dir, or has changed --data-dir without moving the data.",
-    "check which directory has the data that you need. To switch to the other directory, write its path into --data-dir. In a "
-    "static pod, also write that path into mountPath and hostPath of the data volume. Clients then see only the data of the "
-    "other directory",
+    "The configured etcd data directory is missing or nearly empty, but another directory on this host contains etcd "
+    "data. Often the data was moved without updating --data-dir, or --data-dir was changed without moving the data.",
+    "check which directory contains the data that you need. To switch to the other directory, set --data-dir to its "
+    "path; for a static pod, also update the mountPath and hostPath of the data volume. Clients will then see only "
+    "the data in that directory",
 )
 DATA_UNMOUNTED = FindingKind(
     "data-unmounted",
     Severity.ERROR,
-    "etcd's data exists only inside its container, because the manifest mounts no directory of the host at --data-dir. If the "
-    "container is deleted, this member loses all its data.",
-    "first run `sudo backstay snapshot save FILE`. If there are other members, keep this container until they have a quorum "
-    "without it. Then correct --data-dir or its volume mount in the manifest; etcd restarts "
-    "without data. If most members still work, run `sudo backstay recover --join URL` with the client URL of one of them. If "
-    "this is the only member, run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`",
+    "The etcd data exists only inside the container because the manifest does not mount a host directory at "
+    "--data-dir. If the container is deleted, this member will lose all of its data.",
+    "first run `sudo backstay snapshot save FILE`. If there are other members, keep this container running until "
+    "they have quorum without it. Then fix --data-dir or its volume mount in the manifest, which restarts etcd "
+    "without data. If a majority of members are still healthy, run `sudo backstay recover --join URL` with the "
+    "client URL of one of them. If this is the only member, run `sudo backstay recover --from FILE --cluster-name "
+    "MEMBER-NAME`",
 )
 DATA_REMOVED = FindingKind(
     "data-removed",
     Severity.ERROR,
-    "etcd still runs, but a file that it needs was deleted, moved or replaced. At its next start, etcd will not find the data "
-    "that it has now. If the directory `member/snap` or `member/wal` is gone too, etcd ends by itself within 30 seconds.",
-    "do not stop or restart etcd yet. At once, run `sudo backstay snapshot save FILE`; if that fails, copy the database from "
-    "/proc, where the finding names it. If the files were moved within their file system, move them back, and run doctor again. "
-    "Otherwise, if the other members have a quorum, run `sudo backstay recover --join URL --cluster-name MEMBER-NAME` with the "
-    "client URL of one of them. If this is the only member, stop its clients, and save or copy once more, to keep their last "
-    "writes. Then run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`; a copy needs --skip-hash-check",
+    "etcd is still running, but a file that it needs was deleted, moved or replaced. When etcd next starts, it will "
+    "not find its current data. If the `member/snap` or `member/wal` directory is also missing, etcd will exit "
+    "within 30 seconds.",
+    "do not stop or restart etcd yet. Immediately run `sudo backstay snapshot save FILE`; if that fails, copy the "
+    "database from the /proc path in the finding. If the files were moved within the same file system, move them "
+    "back and rerun doctor. Otherwise, if the other members have quorum, run `sudo backstay recover --join URL "
+    "--cluster-name MEMBER-NAME` with the client URL of one of them. If this is the only member, stop its clients "
+    "and save or copy the data again to capture their last writes. Then run `sudo backstay recover --from FILE "
+    "--cluster-name MEMBER-NAME`, adding --skip-hash-check for a copied database",
 )
 LOG_ELSEWHERE = FindingKind(
     "log-elsewhere",
     Severity.ERROR,
-    "etcd does not answer clients, because it is configured to use an old write-ahead log. The newest log of this member is in "
-    "another directory.",
-    "in etcd's settings, set --wal-dir to the directory that has the newest log; do not restore a backup, because "
-    "nothing is lost",
+    "etcd is not responding to clients because it is configured to use an outdated WAL. This member's latest WAL is "
+    "in another directory.",
+    "in the etcd configuration, set --wal-dir to the directory that contains the latest WAL; do not restore a "
+    "backup, because no data has been lost",
 )
 
 MOUNT_SILENT = FindingKind(
     "mount-silent",
     Severity.WARNING,
-    "The server of a mounted file system, such as NFS, does not answer. doctor has not looked for backups or data there.",
-    "start the server of this file system, or repair the network to it; then run doctor again, before you restore anything",
+    "The server for a mounted file system, such as an NFS share, is not responding. doctor did not search that file "
+    "system for backups or data.",
+    "start the file server or restore network connectivity to it, then run doctor again before restoring anything",
 )
 MOUNT_BLOCKS = FindingKind(
     "mount-blocks",
     Severity.ERROR,
-    "doctor cannot finish its checks, because it waits for a mounted file system whose server does not answer. If etcd's data or "
-    "settings are on this file system, etcd may hang too.",
-    "start the server of this file system, or repair the network to it; then run doctor again. Until then, do not restore a "
-    "backup: etcd's data may be intact",
+    "doctor cannot finish its checks because it is blocked on a mounted file system whose server is not responding. "
+    "If the etcd data or configuration is on that file system, etcd may hang as well.",
+    "start the file server or restore network connectivity to it, then run doctor again. Until then, do not restore "
+    "a backup, because the etcd data may be intact",
 )
 CHECKS_UNFINISHED = FindingKind(
     "checks-unfinished",
     Severity.WARNING,
-    "doctor could not finish its checks in time, so it does not know whether something is broken. The host may be overloaded, "
-    "or a disk may not answer.",
-    "run doctor again before you change anything",
+    "doctor timed out before finishing its checks, so the state of this host is unknown. The host may be overloaded, "
+    "or a disk may be unresponsive.",
+    "run doctor again before making any changes",
 )
 DISK_FULL = FindingKind(
     "disk-full",
     Severity.ERROR,
-    "The disk with etcd's data is full, so etcd stops. The file that etcd was writing may be damaged.",
-    "make room on this file system: for example, move old backups to another disk, or remove container images that you can "
-    "download again. Do not delete any file of etcd, not even an old .wal file. Then start etcd; if etcd does not start, run "
-    "`sudo backstay doctor` again",
+    "The etcd data disk is full, which causes etcd to stop. The file that etcd was writing may be corrupt.",
+    "free up space on this file system, for example by moving old backups to another disk or removing container "
+    "images that you can pull again. Do not delete any etcd files, including old .wal files. Then start etcd; if it "
+    "fails to start, run `sudo backstay doctor` again",
 )
 DISK_LOW = FindingKind(
     "disk-low",
     Severity.WARNING,
-    "The disk with etcd's data is nearly full, or fills quickly. When it is full, etcd stops.",
-    "make room on this file system, or enlarge it",
+    "The etcd data disk is nearly full or is filling up quickly. etcd will stop when the disk is full.",
+    "free up space on this file system or expand it",
 )
 DISK_READ_ONLY = FindingKind(
     "disk-read-only",
     Severity.ERROR,
-    "etcd cannot write, because the file system with its data is mounted read-only. Often the kernel has done that after a disk "
-    "error.",
-    "look for the disk error with `sudo dmesg`; if the disk is failing, repair or replace it; if not, mount the file system "
-    "for writing again; then run `sudo backstay doctor` again",
+    "etcd cannot write because its data is on a file system that is mounted read-only. The kernel often remounts a "
+    "file system read-only after a disk error.",
+    "check `sudo dmesg` for disk errors. If the disk is failing, repair or replace it; otherwise, remount the file "
+    "system read-write. Then run `sudo backstay doctor` again",
 )
 DISK_FAILING = FindingKind(
     "disk-failing",
     Severity.ERROR,
-    "The kernel cannot read a file of etcd, because the disk is failing or its file system is damaged.",
-    "look for the error with `sudo dmesg`; replace a failing disk, or unmount a damaged file system and repair it; then run "
-    "`sudo backstay doctor` again, because data may be missing",
+    "The kernel cannot read an etcd file because the disk is failing or the file system is corrupt.",
+    "check `sudo dmesg` for the error. Replace the disk if it is failing, or unmount and repair the file system if "
+    "it is corrupt. Then run `sudo backstay doctor` again, because data may be missing",
 )
 INODES_GONE = FindingKind(
     "inodes-gone",
     Severity.ERROR,
-    "The file system with etcd's data has no free inodes, so etcd cannot create a file and stops, even if there is free space.",
-    "delete small files that nobody needs. To count the files in each directory, run `sudo du --inodes -x -d 3 DIR`, where DIR is "
-    "the mount point",
+    "The etcd data file system has run out of inodes, so etcd cannot create files and stops even if there is free disk space.",
+    "delete small files that are no longer needed. To count the files in each directory, run `sudo du --inodes -x -d "
+    "3 DIR`, where DIR is the mount point",
 )
 INODES_LOW = FindingKind(
     "inodes-low",
     Severity.WARNING,
-    "The file system with etcd's data has few free inodes. Without free inodes, etcd cannot create a file and stops, "
-    "even if there is free space.",
-    "delete small files that nobody needs. To count the files in each directory, run `sudo du --inodes -x -d 3 DIR`, where DIR is "
-    "the mount point",
+    "The etcd data file system is running out of inodes. When none are left, etcd will be unable to create files and "
+    "will stop, even if there is free disk space.",
+    "delete small files that are no longer needed. To count the files in each directory, run `sudo du --inodes -x -d "
+    "3 DIR`, where DIR is the mount point",
 )
 BACKUP_DISK_LOW = FindingKind(
     "backup-disk-low",
     Severity.WARNING,
-    "The disk with the backups has space for fewer than two more backups, so the next backups may fail.",
-    "make room on this disk, or keep fewer backups. If `snapshot rotate` makes the backups, shorten its --keep, as in `backstay "
-    "snapshot rotate DIR --keep 14d`. That command needs space for one more backup, because it saves before it deletes. By "
-    "default, it deletes only backups from its own earlier runs, and keeps the newest three",
+    "The backup disk does not have enough free space for two more backups, so upcoming backups may fail.",
+    "free up space on this disk or keep fewer backups. If you use `snapshot rotate`, reduce its --keep period, as in "
+    "`backstay snapshot rotate DIR --keep 14d`. That command needs space for one extra backup, because it saves the "
+    "new backup before deleting old ones. By default, it deletes only backups that it created and keeps the latest "
+    "three",
 )
 FILE_SYSTEM_UNSUITABLE = FindingKind(
     "file-system-unsuitable",
     Severity.ERROR,
-    "etcd cannot work on the file system with its data, because file locking, syncing or memory mapping fails there. This can "
-    "happen on network file systems, and on directories that a virtual machine shares with its host.",
-    "do not restore a backup: the data is still there. Stop etcd, and copy its data directory to a local disk with ext4 or XFS. "
-    "If etcd is a static pod, write the new path into the hostPath of its data volume; otherwise write it into --data-dir",
+    "etcd cannot use the file system that holds its data because file locking, fsync or mmap fails on it. This can "
+    "happen on network file systems and on directories shared between a virtual machine and its host.",
+    "do not restore a backup, because the data is still there. Stop etcd and copy its data directory to a local ext4 "
+    "or XFS disk. If etcd runs as a static pod, set the hostPath of its data volume to the new path; otherwise, "
+    "update --data-dir",
 )
 SPACE_REFUSED = FindingKind(
     "space-refused",
     Severity.ERROR,
-    "The file system with etcd's data has free space, but etcd cannot use it: a disk quota is used up, or btrfs has no space "
-    "for its metadata.",
-    "raise the disk quota, or balance btrfs so that it has unallocated space; then start etcd",
+    "The etcd data file system has free space, but etcd cannot use it: either a disk quota has been exceeded or "
+    "btrfs has run out of metadata space.",
+    "increase the disk quota, or run a btrfs balance to free unallocated space; then start etcd",
 )
 WRITE_FORBIDDEN = FindingKind(
     "write-forbidden",
     Severity.ERROR,
-    "etcd cannot write to its data directory, because a setting of its unit or container makes this directory read-only.",
-    "in a unit with ProtectSystem=, add ReadWritePaths= with the data directory; in a container, mount the data directory without "
-    "`ro` or `readOnly: true`",
+    "etcd cannot write to its data directory because its unit or container configuration makes the directory read-only.",
+    "if the unit sets ProtectSystem=, add the data directory to ReadWritePaths=; for a container, mount the data "
+    "directory without `ro` or `readOnly: true`",
 )
 OTHER_DISK = FindingKind(
     "other-disk",
     Severity.ERROR,
-    "The wrong disk is mounted at etcd's data directory: instead of etcd's data, doctor has found an operating system there. "
-    "After a reboot, a device name in /etc/fstab, such as /dev/sdb, may belong to another disk.",
-    "unmount the wrong disk, and change nothing on it. Find etcd's disk with `lsblk -f`, name it by its UUID in /etc/fstab, and "
-    "mount it",
+    "The wrong disk is mounted at the etcd data directory: it contains an operating system instead of etcd data. "
+    "Device names in /etc/fstab, such as /dev/sdb, can refer to a different disk after a reboot.",
+    "unmount the wrong disk without modifying it. Find the etcd disk with `lsblk -f`, specify it by UUID in "
+    "/etc/fstab, and mount it",
 )
 DISK_UNMOUNTED = FindingKind(
     "disk-unmounted",
     Severity.ERROR,
-    "The disk with etcd's data is not mounted, although /etc/fstab names it. etcd finds an empty directory, and may create a new, "
-    "empty cluster.",
+    "The etcd data disk is listed in /etc/fstab but is not mounted. etcd sees an empty directory and may create a "
+    "new, empty cluster.",
     "stop etcd, mount the disk, then start etcd; do not restore a backup unless the data on that disk is lost",
 )
 LOG_DIRECTORY_MOUNTED = FindingKind(
     "log-directory-mounted",
     Severity.ERROR,
-    "etcd cannot create its write-ahead log, because the directory in --wal-dir is a mount point, or because the directory "
-    "above it is not writable.",
-    "set --wal-dir to a subdirectory of a directory in which etcd may write. For example, if a disk is mounted at /wal, use "
-    "--wal-dir=/wal/log",
+    "etcd cannot create its WAL because the --wal-dir directory is a mount point or its parent directory is not writable.",
+    "set --wal-dir to a subdirectory of a directory that etcd can write to. For example, if a disk is mounted at "
+    "/wal, use --wal-dir=/wal/log",
 )
 SYNC_SLOW = FindingKind(
     "sync-slow",
     Severity.WARNING,
-    "The disk is too slow for etcd: more than 1 in 100 small writes takes over 10 ms to reach the disk. Slow writes can cause "
-    "timeouts and new elections.",
-    "put etcd's data on a disk that no other program uses, preferably an SSD whose write cache survives a power cut",
+    "The disk is too slow for etcd: 99th-percentile fsync latency exceeds 10 ms. Slow writes can cause timeouts and "
+    "leader elections.",
+    "move the etcd data to a dedicated disk, preferably an SSD with power-loss protection",
 )
 SYNC_CRITICAL = FindingKind(
     "sync-critical",
     Severity.ERROR,
-    "The disk is far too slow for etcd: some small writes take 100 ms or longer, so the members can lose their leader.",
-    "look for a failing or overloaded disk (`sudo dmesg`, `iostat -x 1`); put etcd's data on a disk that no other "
-    "program uses",
+    "The disk is far too slow for etcd: some small writes take 100 ms or longer, which can cause the cluster to lose "
+    "its leader.",
+    "check whether the disk is failing or overloaded (`sudo dmesg`, `iostat -x 1`); move the etcd data to a dedicated disk",
 )
 MODE_TOO_OPEN = FindingKind(
     "mode-too-open",
     Severity.WARNING,
-    "Other users of this host can read or change etcd's data or private keys.",
-    "run `sudo backstay doctor --fix`, which limits access to the owner (mode 0700 for directories, 0600 for files)",
+    "Other users on this host can read or modify the etcd data or private keys.",
+    "run `sudo backstay doctor --fix` to restrict access to the owner (mode 0700 for directories, 0600 for files)",
 )
 MODE_REFUSED = FindingKind(
     "mode-refused",
     Severity.ERROR,
-    "This release of etcd does not start, because other users of this host can read its data directory (`exist without "
+    "This etcd version refuses to start because its data directory is readable by other users (`exist without "
     "desired file permission`).",
-    "give the data directory the mode 0700, then start etcd; `sudo backstay doctor --fix` does both",
+    "set the data directory's mode to 0700, then start etcd; `sudo backstay doctor --fix` does both",
 )
 CLOSED_TO_ETCD = FindingKind(
     "closed-to-etcd",
     Severity.ERROR,
-    "etcd has no permission to open a file that it needs. Often root has restored the data, and etcd runs as another user.",
-    "make etcd's user the owner of the data and of the private keys, as `sudo backstay doctor --fix` does; if the owners are "
-    "right, check the modes of the file and of its parent directories, and the rules of SELinux or AppArmor",
+    "etcd does not have permission to open a file that it needs. This often happens when the data was restored as "
+    "root but etcd runs as a different user.",
+    "run `sudo backstay doctor --fix` to make the user that runs etcd the owner of the data and private keys; if "
+    "ownership is already correct, check the permissions of the file and its parent directories, and any SELinux or "
+    "AppArmor rules",
 )
 
 QUOTA_EXCEEDED = FindingKind(
     "quota-exceeded",
     Severity.ERROR,
-    "The database has reached its quota: etcd refuses new data until somebody frees space and disarms the alarm NOSPACE.",
-    "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm; if the database "
-    "stays large, look for large values with `sudo backstay keys live --sizes`",
+    "The database has reached its quota: etcd rejects new data until you free up space and disarm the NOSPACE alarm.",
+    "run `sudo backstay doctor --fix` to compact and defragment the database and disarm the alarm; if the database "
+    "is still large, look for large values with `sudo backstay keys live --sizes`",
 )
 QUOTA_LOW = FindingKind(
     "quota-low",
     Severity.WARNING,
-    "The database is close to its quota. When it reaches the quota, etcd refuses new data.",
-    "shrink the database with `sudo backstay defragment --compact`, or raise etcd's --quota-backend-bytes; if the database stays "
-    "large, look for large values with `sudo backstay keys live --sizes`",
+    "The database is approaching its quota. Once it reaches the quota, etcd will reject new data.",
+    "shrink the database with `sudo backstay defragment --compact`, or increase --quota-backend-bytes; if the "
+    "database is still large, look for large values with `sudo backstay keys live --sizes`",
 )
 FRAGMENTED = FindingKind(
     "fragmented",
     Severity.WARNING,
-    "Much of the database file is empty, and the empty space counts towards the quota too.",
-    "free the empty space with `sudo backstay defragment`, which defragments one member after the other",
+    "Much of the database file is unused space, which still counts towards the quota.",
+    "reclaim the unused space with `sudo backstay defragment`, which defragments one member at a time",
 )
 QUOTA_LARGE = FindingKind(
     "quota-large",
     Severity.NOTE,
-    "The quota of the database is above 8 GiB, the highest value that etcd's documentation recommends. With a larger "
-    "database, starts and recoveries can take too long.",
-    "set --quota-backend-bytes to 8 GiB or less, or test how long a restart and a recovery take",
+    "The database quota exceeds 8 GiB, the maximum that the etcd documentation recommends. With a larger database, "
+    "startup and recovery may take too long.",
+    "set --quota-backend-bytes to 8 GiB or less, or measure how long a restart and a recovery take",
 )
 QUOTA_FORECAST = FindingKind(
     "quota-forecast",
     Severity.WARNING,
-    "If the database keeps growing at its present rate, it will reach its quota within two weeks. Then etcd refuses new data.",
-    "run `backstay keys BACKUP --sizes` on an old and a new backup to see what grows; then shrink the database with `sudo backstay "
-    "defragment --compact`, or raise etcd's --quota-backend-bytes",
+    "At its current growth rate, the database will reach its quota within two weeks. etcd will then reject new data.",
+    "run `backstay keys BACKUP --sizes` on an old and a recent backup to see what is growing; then shrink the "
+    "database with `sudo backstay defragment --compact`, or increase --quota-backend-bytes",
 )
 COMPACTION_STALLED = FindingKind(
     "compaction-stalled",
     Severity.WARNING,
-    "Nobody has compacted etcd for a long time, so the database grows with every write. Normally, the API server "
-    "compacts etcd every five minutes. Without Kubernetes, etcd needs --auto-compaction-retention.",
-    "check that an API server runs and reaches this etcd; to compact now, run `sudo backstay defragment --compact`",
+    "etcd has not been compacted for a long time, so the database grows with every write. The API server normally "
+    "compacts etcd every five minutes. Without Kubernetes, you need to set --auto-compaction-retention.",
+    "check that an API server is running and can reach this etcd; to compact now, run `sudo backstay defragment --compact`",
 )
 ALARM_NOSPACE = FindingKind(
     "alarm-nospace",
     Severity.ERROR,
-    "etcd refuses new data, because its database has reached the quota and the alarm NOSPACE is active. The alarm stays "
-    "active until somebody disarms it, even if there is free space again.",
-    "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm",
+    "etcd is rejecting new data because the database reached its quota and the NOSPACE alarm is active. The alarm "
+    "remains active until it is disarmed, even after space has been freed.",
+    "run `sudo backstay doctor --fix` to compact and defragment the database and disarm the alarm",
 )
 ALARM_UNKNOWN = FindingKind(
     "alarm-unknown",
     Severity.WARNING,
-    "etcd has raised an alarm that this release of backstay does not know.",
-    "search the release notes of your etcd release for this alarm",
+    "etcd has raised an alarm that this version of backstay does not recognise.",
+    "look up this alarm in the release notes for your etcd version",
 )
 KEY_LARGE = FindingKind(
     "key-large",
     Severity.WARNING,
-    "A value in etcd is larger than 512 KiB. Such a value slows down the requests that read it, including lists. By default, etcd "
-    "refuses writes of more than 1.5 MiB.",
-    "look at the value with `backstay get BACKUP KEY --show-secrets`; then split the object, or store its "
-    "data outside etcd",
+    "A value in etcd is larger than 512 KiB. Large values slow down the requests that read them, including list "
+    "requests. By default, etcd rejects writes larger than 1.5 MiB.",
+    "inspect the value with `backstay get BACKUP KEY --show-secrets`, then split the object or store its data outside etcd",
 )
 
 ETCD_CRASHES = FindingKind(
     "etcd-crashes",
     Severity.WARNING,
-    "etcd serves now, but crashes again and again.",
-    "if it lacks memory, raise its limit, or stop other programs; after a panic, upgrade to the newest patch release; "
-    "otherwise find out what kills it",
+    "etcd is currently up but is crashing repeatedly.",
+    "if etcd is running out of memory, increase its limit or stop other processes; if it panics, upgrade to the "
+    "latest patch release; otherwise, find out what is killing it",
 )
 PROCESS_STARVED = FindingKind(
     "process-starved",
     Severity.WARNING,
-    "The process of a member is paused again and again, or gets too little processor time.",
-    "look for busy programs, swapping and a CPU limit on its host; on a virtual machine, also for snapshots and busy neighbours",
+    "A member's etcd process is being paused repeatedly or is starved of CPU time.",
+    "check the member's host for busy processes, swapping and CPU limits; on a virtual machine, also check for VM "
+    "snapshots and noisy neighbours",
 )
 SLOW_DISK = FindingKind(
     "slow-disk",
     Severity.WARNING,
-    "The disk of a member is too slow for etcd, which causes slow answers and elections.",
-    "move other programs' files off this disk, or give etcd a faster one; `sudo dmesg` shows whether it is failing",
+    "A member's disk is too slow for etcd, causing slow responses and leader elections.",
+    "move other workloads off this disk or give etcd a faster one; check `sudo dmesg` for signs of disk failure",
 )
 HEAVY_REQUESTS = FindingKind(
     "heavy-requests",
     Severity.WARNING,
-    "Large requests keep a member busy, so that other requests wait.",
-    "find the client that sends them (under Kubernetes, in the API server's audit log); let it ask less often, read in pages, "
-    "or watch",
+    "Large requests are keeping a member busy and delaying other requests.",
+    "identify the client that sends them (on Kubernetes, check the API server audit log), and change it to poll less "
+    "often, paginate or use a watch",
 )
 SLOW_NETWORK = FindingKind(
     "slow-network",
     Severity.WARNING,
     "The network between one member and the others is slow.",
-    "look for a full or lossy link to its host; if it is far away on purpose, set --heartbeat-interval to the round trip, and "
-    "--election-timeout to ten times that, on all members",
+    "check for a saturated or lossy link to the member's host; if the member is intentionally remote, set "
+    "--heartbeat-interval to the round-trip time and --election-timeout to ten times that value on all members",
 )
 ETCD_UNSTABLE = FindingKind(
     "etcd-unstable",
     Severity.WARNING,
-    "etcd serves, but is slow, unstable or near a limit, and doctor does not know why.",
-    "begin with the facts that doctor marks with !",
+    "etcd is accepting requests but is slow, unstable or close to a limit, and doctor could not determine why.",
+    "start by investigating the items marked with ! in the doctor output",
 )
 RECENT_STALL = FindingKind(
     "recent-stall",
     Severity.NOTE,
-    "etcd has stalled, crashed or changed its leader a short while ago.",
-    "nothing to do, unless it happens again",
+    "etcd recently stalled, crashed or changed leader.",
+    "no action is needed unless it happens again",
 )
