@@ -16,8 +16,13 @@ NEVER_ACCEPTED = {
         *("history-break", "keys-gone", "backup-ahead", "backup-uncompared"),
         *("points-vanished", "points-disputed", "archive-gap"),
     ),
-    "it means that alerts are not delivered": ("alert-unresolved",),
-    "it means that doctor could not look": ("check-not-run", "checks-unfinished", "permission-missing", "mount-silent"),
+    "it means that alerts are not being delivered": ("alert-unresolved",),
+    "it means that doctor could not run a check": (
+        "check-not-run",
+        "checks-unfinished",
+        "permission-missing",
+        "mount-silent",
+    ),
 }
 """The codes that are no errors, but still forbid an all-clear, by their reason."""
 
@@ -29,7 +34,7 @@ def why_not_acceptable(code: str) -> str:
     """
     kind = catalogue().get(code)
     if kind is None:
-        return "no warning has this code"
+        return "it is not a known warning code"
     if kind.severity is Severity.ERROR:
         return "it is an error"
     return next((reason for reason, codes in NEVER_ACCEPTED.items() if code in codes), "")

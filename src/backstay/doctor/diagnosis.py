@@ -60,8 +60,8 @@ CAUSES = frozenset(rule.cause for rule in RULES)
 
 _BLOCK_A_RECOVERY = ("image-missing", "kubelet-fails", "disk-full", "disk-read-only", "inodes-gone", "database-locked")
 _BLOCK_A_START = ("settings-wrong", "owner-wrong", "out-of-memory", "port-taken")
-_ALL_CLEAR = "Nothing is wrong."
-_ONLY_WARNINGS = "Nothing is broken; see the warnings."
+_ALL_CLEAR = "No problems found."
+_ONLY_WARNINGS = "No errors found; see the warnings."
 _CHECK_OF_ROW = {
     **dict.fromkeys((Row.KUBECTL, Row.API_SERVER), api_server.readiness),
     **dict.fromkeys((Row.ETCD, Row.ADDRESS, Row.PEERS), quorum.members),
@@ -145,7 +145,7 @@ def of_checks(sheet: FactSheet, checks: Collection[Check]) -> FactSheet:
 def beside_sheet(summary: str, sheet: FactSheet) -> str:
     """An unusual fact forbids an all-clear, even if no rule knows it."""
     is_all_clear = summary in (_ALL_CLEAR, _ONLY_WARNINGS)
-    return "etcd serves now, but some facts are unusual." if is_all_clear and sheet.marked else summary
+    return "etcd is accepting requests, but some readings are unusual." if is_all_clear and sheet.marked else summary
 
 
 def background_for(
@@ -184,7 +184,7 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts, *, checks_members: bo
             Diagnosis("quorum-lost", summary, findings), recovery.checked(given, facts), codes & CONSEQUENCES
         )
     if facts.blocked is not None and CHECKS_UNFINISHED.code in codes:
-        unfinished = Diagnosis(CHECKS_UNFINISHED.code, "doctor could not finish its checks in time", findings)
+        unfinished = Diagnosis(CHECKS_UNFINISHED.code, "doctor timed out before finishing its checks", findings)
         return _advised(replace(unfinished, fault=Fault(link=Link.HOST, role=Role.TIMEOUT)), facts.blocked, codes)
     if facts.upgrade_to and facts.blocked is None:
         return _of_upgrade(findings, facts)
@@ -237,11 +237,14 @@ def _without_cause(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     warning = main_warning(findings)
     unhealthy = next(_unhealthy_clusters(findings, facts), None)
     if unhealthy is not None and unhealthy.proof is not None:
-        summary = f"These checks have found no cause, but {unhealthy.proof.evidence}."
+        summary = f"These checks did not find a cause, but {unhealthy.proof.evidence}."
     elif facts.stored is not None and not _has_verdict(facts):
-        summary = "No error was found in the files. doctor has not checked whether etcd runs."
+        summary = "No errors were found in the files. doctor did not check whether etcd is running."
     elif facts.own_answer is not None and facts.own_answer.is_proxy:
-        summary = "etcd serves through this proxy, which hides its members. To check them, give their addresses to --endpoints."
+        summary = (
+            "etcd is accepting requests through this proxy, which hides the individual members. To check them, pass "
+            "their addresses to --endpoints."
+        )
     else:
         summary = all_clear(findings)
     return Diagnosis(NONE, summary, findings, next_command=_against(warning, facts) if warning else NO_COMMAND)
@@ -258,7 +261,7 @@ def all_clear(findings: Sequence[Finding]) -> str:
     if main_warning(findings) is not None:
         return _ONLY_WARNINGS
     if any(finding.code == RECENT_STALL.code for finding in findings):
-        return "etcd serves now, but has had trouble."
+        return "etcd is accepting requests, but had problems recently."
     return _ALL_CLEAR
 
 
@@ -307,27 +310,30 @@ def _unhealthy_clusters(findings: tuple[Finding, ...], facts: Facts) -> Iterator
         evidence = ": ".join(filter(None, (describe(verdict), links)))
         found = replace(NOT_HEALTHY.at("the cluster", evidence), severity=severity)
         task = advice(
-            "{}compare the members in etcd's list with those that run",
+            "{}compare the etcd member list with the members that are actually running",
             recovery.doctor_first(facts),
         )
         if links:
             yield answer(
                 found.code,
-                "A member cannot connect to another",
+                "A member cannot connect to one of its peers",
                 found,
                 Decision(OPEN_THE_PORTS, network.show_firewall()),
             )
         elif doubled := next((one for one in findings if one.code == MEMBER_DOUBLED.code), None):
             yield answer(
-                doubled.code, "The cluster lists a member twice", doubled, Decision(doubled.remedy, _MEMBER_LIST)
+                doubled.code,
+                "The member list contains a duplicate member",
+                doubled,
+                Decision(doubled.remedy, _MEMBER_LIST),
             )
         else:
             yield answer(UNKNOWN, UNKNOWN, found, Decision(task, _MEMBER_LIST))
     for other in () if isinstance(facts.other_etcds, Unknown) else facts.other_etcds:
         if _severity_of(other.verdict) is not None:  # it may have been stopped on purpose, so this is only a warning
-            found = NOT_HEALTHY.at(f"the etcd in {other.installation.data_dir}", describe(other.verdict))
+            found = NOT_HEALTHY.at(f"etcd with data in {other.installation.data_dir}", describe(other.verdict))
             found, given = replace(found, severity=Severity.WARNING), recovery.examine_other_etcd(other.installation)
-            yield answer(found.code, "Another etcd of this host is not healthy", found, given)
+            yield answer(found.code, "Another etcd on this host is unhealthy", found, given)
 
 
 def _are_all_up(facts: Facts) -> bool:
@@ -392,15 +398,15 @@ def _by_rule(fault: ProvenFault, findings: tuple[Finding, ...], facts: Facts) ->
 def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     refused = [finding for finding in findings if finding.severity is Severity.ERROR]
     if not refused and findings and findings[0].code == RELEASE_DEFECT.code:
-        risk = f"Install a newer patch release before etcd {facts.upgrade_to}"
+        risk = f"Install a newer patch release before upgrading to etcd {facts.upgrade_to}"
         return Diagnosis(findings[0].code, risk, findings, findings[0], decision=findings[0].remedy)
     if not refused and findings:
-        unknown = f"Not checked: it is unknown whether etcd {facts.upgrade_to} starts here"
+        unknown = f"Could not check whether etcd {facts.upgrade_to} will start on this host"
         return Diagnosis(CHECK_NOT_RUN.code, unknown, findings, findings[0], decision=findings[0].remedy)
     if not refused:
-        others = " Each of the other members has its own log: check them too." if facts.peers else ""
-        return Diagnosis(NONE, f"Nothing was found that etcd {facts.upgrade_to} refuses.{others}", findings)
-    harm = "bring former members back" if refused[0].code == MEMBERS_KEPT.code else "not start here"
+        others = " Check the other members too, because each has its own WAL." if facts.peers else ""
+        return Diagnosis(NONE, f"No problems were found that would block etcd {facts.upgrade_to}.{others}", findings)
+    harm = "bring back removed members" if refused[0].code == MEMBERS_KEPT.code else "not start on this host"
     return Diagnosis(
         "upgrade-refused",
         f"etcd {facts.upgrade_to} will {harm}",
@@ -416,7 +422,7 @@ def _advised(diagnosis: Diagnosis, given: Advice, explained: set[str]) -> Diagno
     """Add the advice. It replaces the general remedies of the findings that it explains, which might contradict it."""
     if isinstance(given, Unknown):
         diagnosis = replace(diagnosis, is_unfinished=not given.is_of_peers)
-        given = Decision(f"find out {given.what}, then run doctor again before you change anything", given.look, given)
+        given = Decision(f"check {given.what}, then run doctor again before making any changes", given.look, given)
     if isinstance(given, Repair):
         cause = options("--cause", [] if given.is_safe else [diagnosis.cause])
         fix = suggest(OWN, "sudo backstay doctor --fix{}{}", cause, Command(" --yes" if given.is_requested else ""))

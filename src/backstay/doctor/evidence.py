@@ -77,7 +77,7 @@ def past_of(members: Sequence[Vitals]) -> tuple[str, ...]:
     troubles = tuple(finding_of(one).sentence if one.member else one.evidence for one in past)
     restarts = {member.name: quick_restarts(member) for member in members}
     return troubles or tuple(
-        f"{name} has just restarted, {count} times in all" for name, count in restarts.items() if count
+        f"{name} has just restarted ({count} restarts in total)" for name, count in restarts.items() if count
     )
 
 
@@ -91,7 +91,7 @@ def _telling_line(logs: Sequence[Traces], shown: str) -> str:
         return ""
     if line.words[-_QUOTED:] in shown:
         return ""
-    return f'{counted(line.times, "time")} "{line.words}" on {member}, last at {clock_text(line.last)}'
+    return f'"{line.words}" logged {counted(line.times, "time")} on {member}, last at {clock_text(line.last)}'
 
 
 def has_fast_disk(member: Vitals) -> bool:
@@ -107,8 +107,8 @@ def unread_of(members: Sequence[Vitals], with_logs: Sequence[Vitals]) -> Iterato
     if names := [member.name for member in members if member.reading is None]:
         yield f"the metrics of {recovery.listed(names)}"
     if names := [member.name for member in with_logs if member.log is None]:
-        yield f"etcd's log on {recovery.listed(names)}"
+        yield f"the etcd log on {recovery.listed(names)}"
     for member in with_logs:
         wanted = max(member.now - HOUR, member.reading.started if member.reading is not None else 0)
         if member.log is not None and member.log.begins > wanted + _FIRST_LINE_SECONDS:
-            yield f"etcd's log on {member.name} before {clock_text(member.log.begins)}"
+            yield f"the etcd log on {member.name} before {clock_text(member.log.begins)}"

@@ -93,7 +93,7 @@ def _is_breaking(fault: ProvenFault) -> bool:
 def describe_down(log: Maybe[Log] | None, reason: str = "") -> str:
     """The fact about a process that is down. `reason` is used if its log does not show how it ended."""
     ending = log.ending if isinstance(log, Log) else ""
-    return f"down; {ending or reason or 'no log shows how it ended'}"
+    return f"down; {ending or reason or 'no exit reason found'}"
 
 
 def _is_seen_working(link: Link, facts: Facts) -> bool:

@@ -37,9 +37,9 @@ def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertifica
     """The certificates in `directory`, and what is wrong with them. Raises `SourceNotFound` if it has none."""
     if file_status.is_file(directory):
         raise errors.SourceNotFound(
-            f"`{directory}` is a file, but the command shows all certificates of a directory",
+            f"`{directory}` is a file, but this command expects a directory of certificates",
             where=str(directory),
-            next_step="specify the directory above `etcd` (kubeadm: /etc/kubernetes/pki)",
+            next_step="specify the parent directory of `etcd` (with kubeadm, /etc/kubernetes/pki)",
         )
     present = [
         kind
@@ -48,10 +48,10 @@ def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertifica
     ]
     if not present:
         raise errors.SourceNotFound(
-            f"the directory `{directory}` has no certificates in a subdirectory `etcd`",
+            f"no certificates were found in the `etcd` subdirectory of `{directory}`",
             where=str(AUTHORITY.certificate_in(directory)),
-            next_step="specify the directory above `etcd` (kubeadm: /etc/kubernetes/pki); "
-            "for a new cluster, create them with `backstay pki init DIR --hosts LIST`",
+            next_step="specify the parent directory of `etcd` (with kubeadm, /etc/kubernetes/pki); for a new "
+            "cluster, create the certificates with `backstay pki init DIR --hosts LIST`",
         )
     certificates = [(kind, read(_certificate_paths(kind, directory))) for kind in present]
     shown = [_shown(kind, certificate, directory, now) for kind, certificate in certificates]
@@ -86,8 +86,11 @@ def _findings(kind: CertificateKind, found: CertificateFile, directory: Path, no
     for finding in check_certificate(found, now):
         if finding.code.startswith("certificate-expire") and not kind.is_authority:
             again = suggest(OWN, "backstay pki init {}", directory)
-            remedy = f"move it and its key aside and run `{again}` with the same --hosts"
-            yield replace(finding, remedy=f"{remedy}, then restart what uses it (kubeadm: `kubeadm certs renew all`)")
+            remedy = f"move the certificate and its key aside and run `{again}` with the same --hosts"
+            yield replace(
+                finding,
+                remedy=f"{remedy}, then restart the components that use it (with kubeadm, use `kubeadm certs renew all`)",
+            )
         else:
             yield finding
     key = kind.key_in(directory)
@@ -97,4 +100,4 @@ def _findings(kind: CertificateKind, found: CertificateFile, directory: Path, no
         return
     if mode & ~KEY_MODE:
         evidence = f"mode is {mode:04o}, should be {KEY_MODE:04o}"
-        yield MODE_TOO_OPEN.at(f"key {key}", evidence, remedy="give the file the mode 0600")
+        yield MODE_TOO_OPEN.at(f"key {key}", evidence, remedy="set the file's mode to 0600")

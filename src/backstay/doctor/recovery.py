@@ -47,7 +47,7 @@ def restore(facts: Facts) -> Advice:
     """The advice for a cause that lies in the data."""
     if facts.is_of_snapshot and isinstance(facts.stored, StoredFacts):
         look = suggest(OWN, "backstay snapshot verify {}", typed(facts.stored.path))
-        return Decision("restore another backup instead of this file", look)
+        return Decision("restore a different backup instead of this file", look)
     state = state_of(facts)
     own, decided = state.members[0], decide(state)
     missing = decided.missing if isinstance(decided, verdicts.Start) else ()
@@ -56,7 +56,7 @@ def restore(facts: Facts) -> Advice:
             return join(facts, kept[0])
         case verdicts.Healthy() if strays := [member for member in missing if member.serves]:
             task: str = advice(
-                "{}let {} join this cluster again: it has lost its data", _recover_first(facts), strays[0].name
+                "{}rejoin {} to this cluster, because it has lost its data", _recover_first(facts), strays[0].name
             )
             return Decision(task, _doctor_on(strays[0], facts))
         case verdicts.Choose(Conflict.MEMBERS_DIFFER, members=members):
@@ -85,7 +85,7 @@ def checked(given: Advice, facts: Facts) -> Advice:
 
 def before_recovery(refusal: Refusal) -> str:
     """The task for a person whose host `recover` would refuse."""
-    return advice("a recovery cannot begin yet: {}. First, {}", refusal.why, refusal.next_step)
+    return advice("recovery cannot start yet: {}. First, {}", refusal.why, refusal.next_step)
 
 
 def _begins_recovery(command: Command) -> bool:
@@ -102,7 +102,9 @@ def _start_kubelet(facts: Facts) -> Advice | None:
         return guard
     if facts.has_no_log or _is_damaged(facts):
         start = control(facts.services, "start", KUBELET.removesuffix(".service"))
-        return fragment("{}", start, note=advice("a recovery needs the kubelet; afterwards, run `{}` again", DOCTOR))
+        return fragment(
+            "{}", start, note=advice("recovery requires the kubelet; once it is running, run `{}` again", DOCTOR)
+        )
     return None
 
 
@@ -114,8 +116,9 @@ def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
             return _choose_side(own, other, facts)
         case MemberRecovery.REVERT_CLUSTER:
             task = advice(
-                "decide whether the whole cluster shall go back: the plan shows to what. For single objects, use `backstay kube "
-                "restore`. If the change was intended, remove the hold that `backstay status` names after the next backup"
+                "decide whether to roll back the whole cluster; the plan shows the restore point. To restore "
+                "individual objects, use `backstay kube restore`. If the change was intentional, remove the hold "
+                "that `backstay status` shows after the next backup"
             )
             return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
         case MemberRecovery.REPLACE_EMPTIED_MEMBERS:
@@ -126,14 +129,19 @@ def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
             return restore_alone(facts)
         case MemberRecovery.RESTORE_ONLY_MEMBER:
             task = advice(
-                "if this is the only member, run `sudo backstay recover`; else start the other members, and run doctor again"
+                "if this is the only member, run `sudo backstay recover`; otherwise, start the other members and run "
+                "doctor again"
             )
-            unknown = Unknown("whether the other members in --initial-cluster still exist", "the data lists none")
+            unknown = Unknown(
+                "whether the other members in --initial-cluster still exist", "they are not listed in the data"
+            )
             return Decision(task, suggest(OWN, "sudo backstay recover --look"), unknown)
         case MemberRecovery.CONTINUE_ON_OTHER if facts.is_recoverable:
             return _continue_on(facts, other)
         case MemberRecovery.JOIN_AFTER_ELECTION if facts.is_recoverable:
-            why = "the other members run, but have no leader yet: repeat this command until it succeeds"
+            why = (
+                "the other members are running but have not elected a leader yet; retry this command until it succeeds"
+            )
             return suggest(OWN, "sudo backstay recover --join {}", other.url, note=why)
     return ask_the_others(facts)
 
@@ -142,8 +150,8 @@ def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision
     """The advice for a person who has to choose between two sides. A higher revision is not more data."""
     joining = suggest(OWN, "sudo backstay recover --join {} --cluster-name {}", join_url_of(other), own.name)
     task = advice(
-        "{}choose the data to keep; keys that exist only on the other side are lost.{} To keep the cluster of {}: `{}`. To keep "
-        "the data or the backups of this host: `sudo backstay recover`",
+        "{}choose which data to keep; keys that exist only on the other side will be lost.{} To keep the cluster "
+        "running on {}, run `{}`. To keep this host's data or backups, run `sudo backstay recover`",
         _recover_first(facts),
         "" if own.serves else " Until then, do not start etcd on this host.",
         other.name,
@@ -169,7 +177,7 @@ def _certificates(facts: Facts) -> Command:
 def doctor_first(facts: Facts) -> str:
     """The beginning of advice to look at other hosts; empty if --hosts cannot reach them, or already lists as many."""
     everywhere = doctor_on_all_hosts(facts)
-    return advice("`{}` examines all hosts. Without ssh, ", everywhere) if everywhere else ""
+    return advice("run `{}` to check all hosts. Without SSH, ", everywhere) if everywhere else ""
 
 
 def doctor_on_all_hosts(facts: Facts) -> Command:
@@ -199,7 +207,7 @@ def other_etcd_first(facts: Facts) -> Decision | None:
 def examine_other_etcd(etcd: Installation) -> Decision:
     """The advice to look at a further etcd of this host."""
     look = suggest(OWN, "sudo backstay doctor --data-dir {}", etcd.data_dir or "DIR")
-    return Decision(f"examine the etcd `{etcd.name}`, which belongs to this host too", look)
+    return Decision(f"check the etcd instance `{etcd.name}`, which is also on this host", look)
 
 
 def _members_on_this_host(facts: Facts) -> list[Installation]:
@@ -225,18 +233,19 @@ def join(facts: Facts, member: MemberState) -> Advice:
     """Copy all data from a member that has a quorum."""
     distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
     if not facts.is_recoverable and distribution in (None, Distribution.OPENSHIFT):
-        steps = "keep its data directory, remove its member from the cluster, add it again, and start it without data"
+        steps = "keep a copy of its data directory, remove it from the cluster, add it again and start it without data"
         how = (
-            "as OpenShift's page `Replacing an unhealthy etcd member` says"
+            "follow the OpenShift documentation page `Replacing an unhealthy etcd member`"
             if facts.kind is InstallationKind.OPENSHIFT
             else steps
         )
         look = suggest(OWN, "sudo backstay ctl member list -w table --endpoints {}", join_url_of(member))
         return Decision(
-            f"the other members have all data, so do not restore a backup; replace this member: {how}", look
+            f"do not restore a backup, because the other members have all the data. Replace this member instead: {how}",
+            look,
         )
     if not member.url and distribution is None:
-        task = f"the cluster serves on {member.name}; to join it, this host must reach its client port"
+        task = f"the cluster is running on {member.name}; to join it, this host must be able to reach that member's client port"
         return Decision(task, _doctor_on(member, facts))
     # A replacement host has another name and address than the member that it replaces, which the cluster still lists.
     own = {
@@ -246,14 +255,14 @@ def join(facts: Facts, member: MemberState) -> Advice:
     is_listed = any(own & {listed.name, *listed.peer_urls} for listed in member.lists)
     silent = [peer.name for peer in facts.peers if not peer.listens and peer.name in map(name_of, member.lists)]
     replaces = options("--replaces", silent if not is_listed and len(silent) == 1 and facts.server is None else [])
-    why = "the other members have a quorum: this host copies all data from them, and keeps its old data aside"
+    why = "the other members have quorum, so this host will copy all data from them and move its old data aside"
     return suggest(OWN, "sudo backstay recover --join {}{}", join_url_of(member), replaces, note=why)
 
 
 def join_server(facts: Facts) -> Command:
     """Copy all data from the k3s or RKE2 server that this one joins. A reset would create a second cluster."""
     host = (host_of(facts.server.joins) if facts.server is not None else "") or "HOST"
-    why = advice("only if no other server is left, restore this one with `sudo backstay recover --from SOURCE`")
+    why = advice("restore this server with `sudo backstay recover --from SOURCE` only if no other servers remain")
     return suggest(
         OWN, "sudo backstay recover --join {}", f"https://{f'[{host}]' if ':' in host else host}:2379", note=why
     )
@@ -265,9 +274,9 @@ def restore_alone(facts: Facts) -> Advice:
     distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
     if distribution is None and facts.is_recoverable and source is None and not _may_have_source(facts):
         task = advice(
-            "doctor has found no backup: bring one to this host, and run `sudo backstay recover --from SOURCE`"
+            "doctor did not find any backups; copy one to this host and run `sudo backstay recover --from SOURCE`"
         )
-        why = "the next command searches for backups again"
+        why = "the command below searches for backups again"
         look = suggest(OWN, "sudo backstay recover --plan{}", _which_etcd(facts), note=why)
         return Decision(_or_start_empty(task, facts), look)
     if (distribution is None and facts.is_recoverable) or (distribution is not None and source is None):
@@ -277,7 +286,7 @@ def restore_alone(facts: Facts) -> Advice:
         move = Move.aside(database, source.path / "db.before-repair")
         steps = (move, *restart_steps(facts, facts.installation, ()))
         if file_status.exists(database):
-            return Repair("move the damaged database aside; the log has all its data", steps, moves_data=True)
+            return Repair("move the corrupt database aside; the WAL contains all of its data", steps, moves_data=True)
     if distribution is Distribution.K0S and facts.discovery is not None and not why_k0s_needs_steps(facts.discovery):
         return suggest(OWN, "sudo backstay recover{}{}", _named_backup(facts, source), _which_etcd(facts))
     is_in_use = (
@@ -287,7 +296,7 @@ def restore_alone(facts: Facts) -> Advice:
         return _restore_beside(facts, source, is_in_use=is_in_use)
     if facts.kind is InstallationKind.OPENSHIFT and facts.newest_backup is not None:
         source = RestoreSource(facts.newest_backup.path, 0)  # its script restores only its own backups
-    why = f"this prepares the restore of {distribution.title}, and prints its steps"
+    why = f"this prepares the {distribution.title} restore and prints the steps to follow"
     prepare = suggest(OWN, "sudo backstay recover --from {}", _with_options(source), note=why)
     return fragment("{} && {}", stop_command(distribution, facts.root), prepare) if is_in_use else prepare
 
@@ -308,32 +317,37 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
     """`recover` cannot stop and start this etcd. So write a new directory, and let a person switch to it."""
     target = Path(f"{facts.data_dir or 'etcd'}.restored")
     if file_status.exists(target):
-        task = f"compare the keys in {target} with what you expect; then stop etcd, and let it use that directory"
+        task = f"check that {target} contains the keys that you expect, then stop etcd and switch it to that directory"
         return Decision(task, suggest(OWN, "sudo backstay keys {} --count", target))
     if is_in_use:
         return Decision(
-            "stop this etcd, which serves nobody but locks its database; then run doctor again", etcd_log(facts)
+            "stop this etcd, which is not serving clients but holds a lock on its database; then run doctor again",
+            etcd_log(facts),
         )
-    why = "this writes a new directory, and leaves the old one as it is"
+    why = "this writes a new directory and leaves the old one unchanged"
     if facts.own_answer is not None and _held_before_losses(facts):  # the newest file has only what etcd serves anyway
         return _restore_from_repository(facts, target, why)
     if source is None and facts.newest_backup is not None:
         task = (
-            f"neither the data of this member nor {facts.newest_backup.path} is known to contain the other: choose one"
+            f"choose between this member's data and {facts.newest_backup.path}; neither is known to contain all of "
+            "the other's writes"
         )
         return Decision(task, suggest(OWN, "sudo backstay keys {} --count", facts.newest_backup.path))
     if source is None and facts.repositories:
         return _restore_from_repository(facts, target, why)
     if source is None or source.part is Part.LOG:
-        task = "find a backup, and run doctor with --backups DIR; without one, `backstay snapshot salvage` saves what is left"
-        from_log = "the log has all data: move member/snap/db aside, and run doctor again"
+        task = (
+            "locate a backup and run doctor with --backups DIR; if there is no backup, use `backstay snapshot "
+            "salvage` to recover the remaining data"
+        )
+        from_log = "the WAL contains all the data; move member/snap/db aside and run doctor again"
         task = _or_start_empty(task, facts) if source is None else from_log
         return facts.backups if isinstance(facts.backups, Unknown) else Decision(task)
     is_backup = facts.data_dir is not None and not source.path.is_relative_to(facts.data_dir)
     later = options(
         "--roll-forward", [facts.data_dir] if facts.data_dir and is_backup and facts.identity.node_id else []
     )
-    why += "; if the log does not continue the backup, leave out --roll-forward" if later else ""
+    why += "; omit --roll-forward if the WAL does not continue from the backup" if later else ""
     return suggest(
         OWN, "sudo backstay snapshot restore {}{} --data-dir {}", _with_options(source), later, target, note=why
     )
@@ -368,22 +382,23 @@ def ask_the_others(facts: Facts) -> Decision:
     names = listed(peer.name for peer in silent)
     lost = (
         advice(
-            "`sudo backstay recover --stand-by --for NAME` on each host, first on those without data "
-            "(NAME: the member to recover first)"
+            "`sudo backstay recover --stand-by --for NAME` on each host, starting with those without data (NAME is "
+            "the member to recover first)"
         )
         if facts.is_recoverable
         else "a restore"
     )
     task: str = advice(
-        "{}run doctor on {}, and start etcd there; if it runs already, check the firewall. Only if most members are lost for "
-        "good, continue with {}",
+        "{}run doctor on {} and start etcd there; if it is already running, check the firewall. Only if a majority "
+        "of members are permanently lost, continue with {}",
         doctor_first(facts),
         names,
         lost,
     )
     if first.listens:
         task = advice(
-            "etcd runs on {}, but does not answer this host: {}run doctor there, or let this host reach the client port",
+            "etcd is running on {} but is unreachable from this host: {}run doctor there or allow this host to reach "
+            "the client port",
             names,
             doctor_first(facts),
         )
@@ -396,8 +411,9 @@ def ask_the_others(facts: Facts) -> Decision:
         return Decision(task, doctor_on(first.host, facts), unknown)
     # Each damaged host names the next one in the alphabet, so that the advice does not go in a circle.
     task = advice(
-        "{}start etcd on {}, as doctor there advises. If their data is damaged too, run `sudo backstay recover --look` on "
-        "each host, and then doctor here with --seen LINE for each: it chooses the host with the newest data",
+        "{}start etcd on {}, following doctor's advice there. If that data is also corrupt, run `sudo backstay "
+        "recover --look` on each host, then run doctor here with one --seen LINE per host to find the most recent "
+        "data",
         doctor_first(facts),
         names,
     )
@@ -415,8 +431,8 @@ def _go_on_without_peers(facts: Facts) -> Decision:
     """There is no other host to ask. An installer may have run a temporary member here."""
     names = [peer.name for peer in facts.peers]
     task = advice(
-        "nothing listens at the address of {}, which is on this host. Start that etcd if you still have it; else run "
-        "`sudo backstay recover{}`",
+        "nothing is listening at the address of {}, which is on this host. Start that etcd if it still exists; "
+        "otherwise, run `sudo backstay recover{}`",
         listed(names),
         options("--gone", names),
     )
@@ -435,7 +451,8 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
     members = tuple(line.member for line in lines.values())
     if running := [member for member in members if member.is_running and not lacks_data(member)]:
         summary = (
-            f"Most members are lost. Nobody can tell which has the newest data while the etcd of {running[0].name} runs"
+            "A majority of members are lost. The most recent data cannot be identified while etcd is running on "
+            f"{running[0].name}"
         )
         first = _next_to_stop(
             [*running, *(one for one in members if lacks_data(one) and not lines[one.name].stands_by)]
@@ -448,22 +465,24 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
         case verdicts.Bootstrap(founder):
             return _bootstrap_by_hand(lines[founder.name], list(lines.values()), facts)
         case verdicts.Choose() | verdicts.Stranger() | verdicts.NeedsKey() | verdicts.NoSource():
-            summary = "The members have different histories, so the longest log proves nothing"
+            summary = (
+                "The members' histories have diverged, so the longest Raft log does not necessarily contain all writes"
+            )
         case verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect():
             summary = describe(verdict).capitalize()
         case verdicts.Join() | verdicts.Refusing() | verdicts.Healthy():
-            summary = "The lines show members that serve, so no new cluster is needed"
+            summary = "The --seen lines show members that are accepting requests, so a new cluster is not needed"
         case _:
             assert_never(verdict)
-    return summary, Decision(advice("run `backstay recover --hosts {}`, which compares their data", ",".join(lines)))
+    return summary, Decision(advice("run `backstay recover --hosts {}` to compare the members' data", ",".join(lines)))
 
 
 def _bootstrap_by_hand(chosen: Survivor, lines: Sequence[Survivor], facts: Facts) -> tuple[str, Advice]:
     """The next step to create the cluster on the host of `chosen`: the vote of another host, or the recovery itself."""
     host = "this host" if chosen is facts.survivors[0] else chosen.name
-    summary = f"The cluster has lost its majority. The best remaining data is on {host}"
+    summary = f"The cluster has lost quorum. The best remaining data is on {host}"
     if not chosen.is_whole:
-        summary = "No member has intact data: only a backup can bring the cluster back"
+        summary = "None of the members has intact data, so the cluster must be restored from a backup"
     others = {line.name: line for line in lines if line is not chosen}
     undecided = [line for line in others.values() if not line.founder]  # a founder can use only one such vote
     free = [line for line in others.values() if not line.stands_by or line in undecided[1:]]
@@ -473,7 +492,7 @@ def _bootstrap_by_hand(chosen: Survivor, lines: Sequence[Survivor], facts: Facts
     own_dir = facts.data_dir if chosen is facts.survivors[0] else None  # another host may have another path
     is_best = is_best_source(chosen.member, tuple(line.member for line in lines))
     source = options("--from", [own_dir] if is_best and own_dir is not None else [])
-    then = "the report ends with the command for the other hosts"
+    then = "the recovery report ends with the command to run on the other hosts"
     seen = options("--seen", map(str, others.values()))
     return summary, _on(chosen, facts, suggest(OWN, "sudo backstay recover{}{}{}", source, gone, seen, note=then))
 
@@ -484,7 +503,7 @@ def _next_to_stop(members: Iterable[MemberState]) -> MemberState:
 
 def _stand_by(line: Survivor, founder: str, facts: Facts) -> Command:
     note = advice(
-        "{}the command below prints a new --seen option; run `backstay doctor` here again, with that option",
+        "{}run the command below, which prints a new --seen option, then rerun `backstay doctor` here with that option",
         _recover_first(facts),
     )
     vote = options("--for", [founder] if founder else [])
@@ -508,7 +527,7 @@ def _continue_on(facts: Facts, other: MemberState) -> Command:
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
     gone = options("--gone", [name for name in map(name_of, other.lists) if name != other.name])
     why = advice(
-        "{}let {} work alone, which has all data; then run the last command of its report on this host",
+        "{}run {}, which has all the data, as a single-member cluster; then run the last command from its report on this host",
         _recover_first(facts),
         other.name,
     )

@@ -22,7 +22,7 @@ class SavedBackup:
     """None if no available identity decrypts the backup."""
 
     def __str__(self) -> str:
-        return f"{self.repository}@{self.id} of {self.time:%Y-%m-%d %H:%M} UTC"
+        return f"{self.repository}@{self.id} from {self.time:%Y-%m-%d %H:%M} UTC"
 
 
 type ReadBackups = Callable[[], Generator[SavedBackup]]

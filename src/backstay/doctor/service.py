@@ -78,15 +78,19 @@ def forbid_new_cluster(facts: Facts) -> Advice | None:
         return None
     draft = Draft(facts.root, etcd)
     if not draft.change({STATE: EXISTING}):
-        return Decision(f"first add --{STATE}={EXISTING} to {etcd.manifest}, or etcd creates an empty cluster")
-    return Repair("keep etcd from creating an empty cluster, before the kubelet starts it", draft.steps)
+        return Decision(
+            f"first add --{STATE}={EXISTING} to {etcd.manifest}; otherwise, etcd will create an empty cluster"
+        )
+    return Repair("prevent etcd from creating an empty cluster when the kubelet starts it", draft.steps)
 
 
 def choose_manifest(program: str, facts: Facts) -> Decision | None:
     """The advice if several moved manifests of `program` differ. An old one may name an older release."""
     if not (paths := facts.differing_manifests.get(program)):
         return None
-    task = f"several manifests of {program} differ: move the right one back into the kubelet's directory"
+    task = (
+        f"found several different {program} manifests; move the correct one back into the kubelet's manifest directory"
+    )
     return Decision(task, suggest(READ_ONLY, "sudo ls -l {}", arguments(paths)))
 
 
@@ -114,10 +118,14 @@ def by_hand(facts: Facts, proof: Finding) -> Decision:
         look = suggest(
             READ_ONLY, "sudo docker inspect --format {} {}", "{{.Path}} {{.Args}} {{.Mounts}}", etcd.container
         )
-        risk = "; its data is inside the container, and is lost with it" if "data-dir" in etcd.unmounted else ""
-        return Decision(f"{proof.remedy}; docker needs a new container for that{risk}", look)
+        risk = (
+            "; the data is inside the current container and will be lost with it"
+            if "data-dir" in etcd.unmounted
+            else ""
+        )
+        return Decision(f"{proof.remedy}; with Docker, this requires recreating the container{risk}", look)
     if etcd is not None and etcd.start_command:
-        return Decision(f"{proof.remedy}. This etcd was started by hand, with `{etcd.start_command}`")
+        return Decision(f"{proof.remedy}. This etcd was started manually with `{etcd.start_command}`")
     sources = (etcd.sources or (etcd.found_in,)) if etcd is not None else ()
     return Decision(proof.remedy, suggest(READ_ONLY, "sudo cat -n {}", arguments(sources)) if sources else NO_COMMAND)
 
@@ -127,7 +135,7 @@ def start_etcd(facts: Facts) -> Advice:
     etcd, name = facts.installation, KUBELET if facts.is_pod else unit_of(facts)
     if etcd is not None and etcd.start_command:
         if known(facts.breaks) and facts.is_recoverable:  # its directory has the data from after a loss
-            return suggest(OWN, "sudo backstay recover", note="a backup has data that this etcd has lost")
+            return suggest(OWN, "sudo backstay recover", note="a backup contains data that this etcd has lost")
         return Command(etcd.start_command)
     if etcd is not None and etcd.container:
         return suggest(
@@ -135,27 +143,27 @@ def start_etcd(facts: Facts) -> Advice:
         )
     if facts.is_pod and facts.kubelet_runs:
         if facts.last_exit is not None and facts.last_exit.status and not facts.lines:
-            return Decision("etcd's container ends before it writes a line: check its image and its command")
+            return Decision("the etcd container exits without logging anything; check its image and command")
         if isinstance(facts.log, Log) and not facts.log.last_error:
             return restart(facts)
-        return Decision("correct what the log shows", etcd_log(facts) if facts.lines else kubelet_log(facts))
+        return Decision("fix the problem reported in the log", etcd_log(facts) if facts.lines else kubelet_log(facts))
     if facts.server is not None and facts.kind is InstallationKind.RKE2 and facts.kubelet_runs:
         log = facts.server.directory.parent / "agent/logs/kubelet.log"
         return Decision(
-            "find out why RKE2's kubelet has not started etcd", suggest(READ_ONLY, "sudo tail -n 50 {}", log)
+            "find out why the RKE2 kubelet has not started etcd", suggest(READ_ONLY, "sudo tail -n 50 {}", log)
         )
     if has_no_service(facts):
         look = suggest(READ_ONLY, "sudo grep -rlsw etcd /etc --include={} --include={}", "*.service", "*.sh")
-        return Decision("find what has started etcd until now, or install etcd with a systemd unit", look)
+        return Decision("find out how etcd was started previously, or install etcd with a systemd unit", look)
     if isinstance(facts.units, Unknown):
         return facts.units
     if facts.units.get(name) in (UnitState.CHANGING, UnitState.FAILED, *([] if facts.is_pod else [UnitState.ACTIVE])):
-        return Decision("correct what the log shows", kubelet_log(facts) if facts.is_pod else etcd_log(facts))
+        return Decision("fix the problem reported in the log", kubelet_log(facts) if facts.is_pod else etcd_log(facts))
     unit = _kubelet(facts) if facts.is_pod else name.removesuffix(".service")
     start = control(facts.services, "start", unit, waits=facts.is_pod or _completes_majority(facts))
     if etcd is not None and not etcd.is_enabled and facts.services is ServiceManager.SYSTEMD:
         enable = suggest(ROUTINE, "sudo systemctl enable {}", name)
-        return fragment("{}", start, note=f"systemd does not start it at boot; to change this: {enable}")
+        return fragment("{}", start, note=f"the unit is not enabled at boot; to enable it, run: {enable}")
     return start
 
 
@@ -173,7 +181,7 @@ def stopped_starter(facts: Facts) -> str:
 def restart(facts: Facts) -> Advice:
     """Start an etcd whose problem is solved. The kubelet waits up to five minutes before it starts a failed container again."""
     if facts.is_pod and facts.kubelet_runs:
-        return fragment("{}", control(facts.services, "restart", _kubelet(facts)), note="running pods continue to run")
+        return fragment("{}", control(facts.services, "restart", _kubelet(facts)), note="running pods are not affected")
     if facts.kind is InstallationKind.SYSTEMD or facts.server is not None:
         return restart_changed(facts.services, unit_of(facts), waits=_completes_majority(facts))
     return start_etcd(facts)

@@ -243,7 +243,7 @@ OF_ETCD = (
     Signature(DEPENDENCY_FAILED, ("Dependency failed for", "failed with result dependency"),
         ended_by=("starting an etcd server", "etcd Version:")),
     Signature(FLAG_INVALID, ("bind: permission denied",),
-        "choose a port above 1023, or allow etcd's user to listen on lower ports"),
+        "choose a port above 1023, or allow the etcd user to bind to privileged ports"),
     Signature(CLOSED_TO_ETCD, ("/ ... : permission denied", ": operation not permitted"),
         holds=lambda facts: facts.installation is None or "data-dir" not in facts.installation.unmounted),
     # The settings and the network
@@ -324,37 +324,38 @@ ABOUT_FILES = (
 _FAILS = KUBELET_FAILS
 OF_KUBELET = (
     Signature(_FAILS, ("running with swap on is not supported",),
-        "turn swap off, also in /etc/fstab; then restart the kubelet"),
+        "disable swap, including in /etc/fstab, then restart the kubelet"),
     Signature(_FAILS, ("failed to load kubelet config file",),
-        "`sudo kubeadm init phase kubelet-start --config FILE` writes the kubelet's configuration again; FILE is the kubeadm "
-        "configuration of this cluster. Without --config, kubeadm writes its defaults"),
+        "regenerate the kubelet configuration with `sudo kubeadm init phase kubelet-start --config FILE`, where FILE "
+        "is this cluster's kubeadm configuration. Without --config, kubeadm uses its defaults"),
     Signature(_FAILS, ("is different from docker cgroup driver",),
-        "in the kubelet's configuration, set `cgroupDriver:` to the driver that docker uses"),
+        "in the kubelet configuration, set `cgroupDriver:` to the driver that Docker uses"),
     Signature(_FAILS, ("not run on a host using cgroup v1",),
         "boot with cgroup v2, or set `failCgroupV1: false` for the kubelet"),
     Signature(_FAILS, ("cgroup subsystem not mounted: [cpu",), "install kubelet 1.19 or later, which supports cgroup v2"),
     Signature(CGROUPS_UNSUITABLE, ("cgroup subsystem not mounted: [memory", "find memory cgroup")),
     Signature(_FAILS, ("unknown service runtime.v1 ... RuntimeService", "CRI v1 runtime API is not implemented"),
-        "take `cri` out of `disabled_plugins` in containerd's settings, or install a newer containerd", is_about_runtime=True),
+        "remove `cri` from `disabled_plugins` in the containerd configuration, or upgrade containerd", is_about_runtime=True),
     Signature(_FAILS, (".sock: connect: no such file", ".sock: connect: connection refused",
         "Cannot connect to the Docker daemon", "runtime is not running"),
-        "start the container runtime; if it exits again, its journal says why", is_about_runtime=True),
-    Signature(_FAILS, ("unknown flag: --",), "delete the flag from /var/lib/kubelet/kubeadm-flags.env, /etc/default/kubelet or "
-    "/etc/sysconfig/kubelet"),
+        "start the container runtime; if it exits again, check its journal for the reason", is_about_runtime=True),
+    Signature(_FAILS, ("unknown flag: --",),
+        "remove the flag from /var/lib/kubelet/kubeadm-flags.env, /etc/default/kubelet or /etc/sysconfig/kubelet"),
     Signature(_FAILS, ("client certificate ... expired", "unable to load bootstrap kubeconfig"),
-        "move the old kubelet.conf aside, and let `sudo kubeadm init phase kubeconfig kubelet --config FILE` write a new one; "
-        "FILE is the kubeadm configuration of this cluster"),
+        "move the old kubelet.conf aside and generate a new one with `sudo kubeadm init phase kubeconfig kubelet "
+        "--config FILE`, where FILE is this cluster's kubeadm configuration"),
     Signature(_FAILS, ("inotify_init ... too many open files", "fsnotify watcher: too many open",
-        "inotify_add_watch ... no space"), "raise fs.inotify.max_user_instances and fs.inotify.max_user_watches with sysctl"),
+        "inotify_add_watch ... no space"), "increase fs.inotify.max_user_instances and fs.inotify.max_user_watches with sysctl"),
     Signature(_FAILS, ("invalid kernel flag:",),
-        "use sysctl to set the kernel parameter to the value that the log names; the kubelet's setting protectKernelDefaults "
-        "requires that value"),
+        "use sysctl to set the kernel parameter to the value shown in the log, which the kubelet's "
+        "protectKernelDefaults setting requires"),
     Signature(_FAILS, ("10250: bind: address already in use", "listen tcp ... :102 ... address already in use"),
-        "end the program that uses this port, usually a second kubelet"),
+        "stop the process that is using this port, usually a second kubelet"),
     Signature(_FAILS, ("k8s_POD_etcd ... is already in use by", "failed to reserve sandbox name ... etcd"),
-        "restart the container runtime, or remove etcd's old pod from the runtime; etcd's data is on the host and stays"),
+        "restart the container runtime, or remove the old etcd pod from the runtime; the etcd data is on the host "
+        "and will not be affected"),
     Signature(_FAILS, ("eviction manager: ... etcd- ... evicted", "eviction manager: ... evicted ... etcd-",
-        "failed to admit pod ... etcd-"), "free disk space or memory on this host; then restart the kubelet"),
+        "failed to admit pod ... etcd-"), "free up disk space or memory on this host, then restart the kubelet"),
     Signature(IMAGE_MISSING, ("ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "failed to pull ... image",
         "failed pulling image"), beside=("etcd",), is_about_runtime=True),
 )  # fmt: skip
@@ -362,24 +363,25 @@ OF_KUBELET = (
 OF_SERVERS = (
     Signature(CGROUPS_UNSUITABLE, _CGROUPS),
     Signature(SERVER_REFUSES, ("invalid kernel parameter value", "unknown user etcd"),
-        "create the user etcd, and set the sysctl parameters that RKE2's CIS profile needs"),
+        "create the etcd user and set the sysctl parameters required by the RKE2 CIS profile"),
     Signature(SERVER_REFUSES, ("remove the cluster-reset flag",),
-        "delete --cluster-reset from the server's settings, and restart it"),
+        "remove --cluster-reset from the server configuration and restart the server"),
     Signature(SERVER_REFUSES, ("duplicate node name",),
-        "if another host has the same node name, set a different `node-name:` here; if this server has lost its data, `sudo "
-        "backstay recover --join URL` prints the steps to join again, where URL is etcd's client address on another server"),
+        "if another host has the same node name, set a different `node-name:` on this host. If this server has lost "
+        "its data, run `sudo backstay recover --join URL` to print the steps for rejoining, where URL is the etcd "
+        "client URL of another server"),
     Signature(SERVER_REFUSES, ("TOKEN is required to join a cluster",),
-        "set `token:` in the server's settings to the content of the file `server/token` on a server that works"),
+        "set `token:` in the server configuration to the contents of `server/token` from a working server"),
     Signature(SERVER_REFUSES, ("different token", "token CA hash does not match", "failed to normalize ... token"),
-        "set `token:` to the token of the cluster: copy it from the file `server/token` on a server that works. After a "
-        "restore, use the token that the cluster had when the backup was made"),
+        "set `token:` to the cluster token, which you can copy from `server/token` on a working server. After a "
+        "restore, use the token that was in effect when the backup was taken"),
     Signature(SERVER_REFUSES, ("newer than datastore",),
-        "the log names some files: move them to another directory, and restart the server, which writes them again from "
-        "etcd's data"),
+        "move the files listed in the log to another directory and restart the server, which recreates them from the "
+        "etcd data"),
     Signature(SERVER_REFUSES, ("configuration value mismatch",),
-        "write the same values into the settings as on the other servers"),
+        "configure this server with the same values as the other servers"),
     Signature(SERVER_REFUSES, ("unhealthy cluster", "not enough started members", "too many learner members"),
-        "run doctor on the other servers: the cluster accepts no new member while one of its members is down"),
+        "run doctor on the other servers; the cluster does not accept new members while an existing member is down"),
 )  # fmt: skip
 
 ALL = (*OF_ETCD, *OF_KUBELET, *OF_SERVERS)

@@ -136,9 +136,11 @@ def _absences(facts: Facts) -> Iterator[Finding]:
             continue
         subject = f"member {member.name or hex_id(member.member_id)}"
         if stranger := _other_cluster_at(member, facts.live):
-            yield MEMBER_UNREACHABLE.at(subject, f"an etcd of another cluster answers there: cluster {stranger}")
+            yield MEMBER_UNREACHABLE.at(
+                subject, f"an etcd from a different cluster ({stranger}) is responding at its address"
+            )
         elif readings:
-            yield MEMBER_UNREACHABLE.at(subject, "it answers neither this host nor the other members")
+            yield MEMBER_UNREACHABLE.at(subject, "it is unreachable from both this host and the other members")
         elif failure := _failure_of(member, facts.live):
             yield MEMBER_UNREACHABLE.at(subject, failure)
 
@@ -148,8 +150,8 @@ def _failure_of(member: Member, live: LiveFacts) -> str:
     failed = [one for one in live.healths if one.problem and not isinstance(one.problem, process.REFUSALS)]
     own = [one.problem for one in failed if share_an_endpoint([str(one.endpoint)], member.client_urls)]
     if own and all(map(is_timeout, own)):
-        return f"{quorum.TIMEOUT} when this host asked for its status"
-    return "it does not answer this host" if own or not member.client_urls else ""
+        return f"{quorum.TIMEOUT} when this host requested its status"
+    return "it is unreachable from this host" if own or not member.client_urls else ""
 
 
 def _other_cluster_at(member: Member, live: LiveFacts) -> str:
@@ -172,7 +174,7 @@ def _differences(facts: Facts, hashes: HashHistory) -> Iterator[Finding]:
         last = hashes.members.get(hex_id(member.member_id))
         if last is not None and last.differs:
             subject = f"member {member.name or hex_id(member.member_id)}"
-            yield HASHES_DIFFER.at(subject, f"it has another hash of revision {last.revision}")
+            yield HASHES_DIFFER.at(subject, f"its hash at revision {last.revision} differs from the other members'")
 
 
 def _refusals(facts: Facts) -> Iterator[tuple[Finding, float]]:

@@ -171,7 +171,7 @@ ENDED_FROM_OUTSIDE = FindingKind(
     Severity.ERROR,
     "Another process is stopping etcd within minutes of each start.",
     "fix the problem shown in the `supervisor` row of the doctor output; if startup is slow because the database is "
-    "large, increase the startup probe timeout or TimeoutStartSec=",
+    "large, allow more time in the startup probe or TimeoutStartSec=",
 )
 CGROUPS_UNSUITABLE = FindingKind(
     "cgroups-unsuitable",

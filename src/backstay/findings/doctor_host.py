@@ -175,7 +175,7 @@ CONTAINER_UNUSABLE = FindingKind(
 OUT_OF_MEMORY = FindingKind(
     "out-of-memory",
     Severity.ERROR,
-    "etcd is running out of memory: it needs more than this host has, or more than its systemd unit or container allows.",
+    "etcd crashes because it needs more memory than this host has, or than its systemd unit or container allows.",
     "give etcd more memory: increase MemoryMax= in its systemd unit or its container memory limit, or stop other "
     "processes on this host",
 )

@@ -103,7 +103,7 @@ def failed_checks_in(report: str) -> tuple[str, ...]:
 def describe_answer(status: int, failed: Sequence[str]) -> str:
     """An answer of /readyz in words, with the first of its `failed` checks."""
     checks = f": {', '.join(failed[:3])} failed" if failed else ""
-    return f"/readyz answers with HTTP status {status}{checks}"
+    return f"/readyz returns HTTP status {status}{checks}"
 
 
 def _ask(port: int, address: str, seconds: float, *, certificate: Path | None, limit: int) -> HttpResponse | None:

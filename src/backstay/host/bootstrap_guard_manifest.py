@@ -44,7 +44,8 @@ def guarded_manifest(manifest: str, name: str, peer_urls: Iterable[str]) -> str:
     before, after = _flags_of(manifest), _flags_of(text)
     if after != guarded_settings(before, wanted):
         raise ValueError(
-            f"add --{STATE}={EXISTING} to etcd's flags by hand, because backstay can only edit a manifest with one flag per line"
+            f"add --{STATE}={EXISTING} to the etcd flags manually, because backstay can only edit manifests that have "
+            "one flag per line"
         )
     return text
 

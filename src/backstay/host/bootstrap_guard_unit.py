@@ -90,7 +90,7 @@ def guard_unit(files: HostFiles, unit: str, name: str, peer_urls: Iterable[str],
             return
     drop_in.unlink()
     raise ValueError(
-        f"add --{STATE}={EXISTING} to etcd's flags by hand, because a systemd drop-in for {unit} cannot change these flags"
+        f"add --{STATE}={EXISTING} to the etcd flags manually, because a systemd drop-in for {unit} cannot change these flags"
     )
 
 
@@ -113,7 +113,7 @@ def _is_guarded(files: HostFiles, unit_file: str, wanted: Mapping[str, str]) -> 
 def _unit_file(files: HostFiles, unit: str) -> str:
     found = systemd_unit.find_unit(files, unit)
     if found is None:
-        raise ValueError(f"the file of the systemd unit {unit} was not found")
+        raise ValueError(f"the unit file for {unit} was not found")
     return found
 
 
@@ -165,8 +165,8 @@ def _with_settings(text: str, wanted: Mapping[str, str]) -> str:
     changed = "\n".join([*lines, *(f'{name}: "{value}"' for name, value in missing.items())]) + "\n"
     if etcd_flags.of_yaml(changed) != guarded_settings(etcd_flags.of_yaml(text), wanted):
         raise ValueError(
-            f"add `{STATE}: {EXISTING}` to etcd's --config-file by hand, because backstay can only edit a file "
-            "with one setting per line"
+            f"add `{STATE}: {EXISTING}` to the etcd --config-file manually, because backstay can only edit files that "
+            "have one setting per line"
         )
     return changed
 

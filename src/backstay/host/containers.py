@@ -50,10 +50,10 @@ class Crictl:
         )
         if done.returncode != 0:
             raise errors.HostRefused(
-                f"cannot stop the container {container.name}",
+                f"cannot stop container {container.name}",
                 where=container.id,
                 why=done.stderr.strip(),
-                next_step="" if os.geteuid() else "correct the problem that the container runtime names",
+                next_step="" if os.geteuid() else "fix the problem that the container runtime reports",
             )
 
     def _run(self, *arguments: str, seconds: float = COMMAND_SECONDS) -> subprocess.CompletedProcess[str]:

@@ -118,11 +118,11 @@ def connected(path: Path, seconds: float) -> Iterator[RuntimeClient]:
     try:
         connection = _connect(path, seconds)
     except (FileNotFoundError, ConnectionRefusedError) as problem:
-        raise RuntimeDown("nothing listens on its socket") from problem
+        raise RuntimeDown("nothing is listening on its socket") from problem
     except OSError as problem:
         raise NoAnswer(problem.strerror or str(problem)) from problem
     except BackstayError as problem:
-        raise NoAnswer("it accepts a connection, but does not answer") from problem
+        raise NoAnswer("it accepts connections but does not respond") from problem
     with contextlib.closing(connection):
         yield RuntimeClient(connection, deadline)
 
@@ -144,7 +144,7 @@ def _values(message: bytes, number: int) -> list[int | bytes]:
     try:
         return [value for found, _, value in read_fields(message) if found == number]
     except BackstayError as problem:
-        raise NoAnswer(f"its answer cannot be decoded: {problem.what}") from problem
+        raise NoAnswer(f"cannot decode its response: {problem.what}") from problem
 
 
 def _messages(message: bytes, *numbers: int) -> list[bytes]:

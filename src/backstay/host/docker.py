@@ -35,18 +35,18 @@ def is_container_running(host: Host, name: str) -> Maybe[bool]:
         return run_docker(host, *words, timeout=ANSWER_SECONDS).strip() != "false"
     except errors.HostRefused as problem:
         look = suggest(READ_ONLY, "sudo docker ps --all")
-        return Unknown(what=f"the state of the container {name}", why=f"{problem.what}: {problem.why}", look=look)
+        return Unknown(what=f"the state of container {name}", why=f"{problem.what}: {problem.why}", look=look)
 
 
 def _run(host: Host, name: str, words: tuple[str, ...], timeout: float | None) -> str:
     program = shutil.which(name, path=os.pathsep.join(str(host.path(path)) for path in _DIRECTORIES))
     if program is None:
-        raise errors.HostRefused(f"cannot run {name}", why="it is not installed in the usual places")
+        raise errors.HostRefused(f"cannot run {name}", why="it is not installed in any of the standard locations")
     done = run_command([program, *words], variables=("DOCKER_*",), timeout=timeout)
     if done.returncode != 0:
         raise errors.HostRefused(
-            f"{name} has refused the command `{words[0]}`",
+            f"{name} rejected the `{words[0]}` command",
             why=done.stderr.strip(),
-            next_step="check that docker runs and that the container exists: `sudo docker ps --all`",
+            next_step="check that Docker is running and that the container exists: `sudo docker ps --all`",
         )
     return done.stdout

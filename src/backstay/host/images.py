@@ -104,7 +104,7 @@ def check_images(host: Host, manifests: Iterable[Path], seconds: float = ANSWER_
     socket = runtime_socket(host)
     needed = _needed(manifests)
     if not socket:
-        return ImageState("", needed, why="the kubelet's settings do not name its container runtime")
+        return ImageState("", needed, why="the kubelet configuration does not specify a container runtime")
     state = ImageState(f"unix://{socket}", needed)
     try:
         with cri.connected(host.path(socket), seconds) as runtime:

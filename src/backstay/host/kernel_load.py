@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from backstay.host.interface import Host
 from backstay.runtime import file_status
 
-_RESOURCES = {"cpu": "a processor", "memory": "memory", "io": "a disk"}
+_RESOURCES = {"cpu": "CPU", "memory": "memory", "io": "I/O"}
 _LAST_MINUTE = re.compile(r"some .*?avg60=(\d+)")
 _HIGH_PERCENT = 25
 _STEAL_COLUMN = 8
@@ -32,5 +32,5 @@ def pressure_text(host: Host) -> str:
         with contextlib.suppress(OSError):
             found = _LAST_MINUTE.match(host.path(f"/proc/pressure/{name}").read_text(encoding="ascii"))
             if found is not None and int(found[1]) >= _HIGH_PERCENT:
-                waits.append(f"{found[1]} % of the time for {resource}")
-    return f"programs on its host wait {' and '.join(waits)}" if waits else ""
+                waits.append(f"{resource} pressure {found[1]}%")
+    return f"host {', '.join(waits)}" if waits else ""

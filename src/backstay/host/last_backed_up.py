@@ -51,7 +51,7 @@ def save_backed_up(state: Path, configuration: str, endpoints: Sequence[str], di
         with durable_file(LocalDisk(), path, replaces=True) as file:
             file.write([json.dumps(fields).encode()])
     except (OSError, BackstayError) as problem:
-        _log.info("cannot save the data directory of etcd in %s: %s", path, problem)
+        _log.info("cannot record the etcd data directory in %s: %s", path, problem)
 
 
 def forget_backed_up(last: LastBackedUp) -> None:
@@ -72,4 +72,4 @@ def _records(state: Path, configuration: str) -> Iterator[LastBackedUp]:
                 directory = Path(fields["directory"]) if fields["directory"] else None
                 yield LastBackedUp(path, tuple(fields["endpoints"]), directory, path.stat().st_mtime)
         except (OSError, ValueError, LookupError, TypeError) as problem:
-            _log.info("%s cannot be used: %r", path, problem)
+            _log.info("cannot use %s: %r", path, problem)

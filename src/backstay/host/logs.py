@@ -18,9 +18,9 @@ SHORT_LIFE_SECONDS = 600
 BEGINS = re.compile(r"starting an etcd server|etcd Version: ")
 SERVES = "ready to serve client requests"
 FATAL = re.compile(r'"level":"(?:fatal|panic)"| C \| |^panic: |^fatal error: |level=fatal ')
-OUT_OF_MEMORY = "the kernel has killed it for lack of memory"
+OUT_OF_MEMORY = "killed by the kernel OOM killer"
 
-_BY_SIGNAL = "a signal has stopped it"
+_BY_SIGNAL = "stopped by a signal"
 _STAMP = re.compile(r"^\d{4}-\d\d-\d\dT\S+ (?:std(?:err|out) [FP] )?")
 """The time that the container runtime or the journal has put before a line."""
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)")
@@ -133,7 +133,7 @@ class Log:
         if words := self.last_words:
             return words if words == _BY_SIGNAL else quote(words)
         own_lines = [line for line in self.lines if not _OF_SYSTEMD.search(line)]
-        return f"its last line: {quote(message_of(own_lines[-1]))}" if own_lines else ""
+        return f"last log line: {quote(message_of(own_lines[-1]))}" if own_lines else ""
 
     @property
     def ending(self) -> str:

@@ -117,7 +117,7 @@ def saved_etcds(state: Path) -> Iterator[ManualEtcd]:
             configurations = frozenset(filter(os.path.isfile, fields["configurations"]))
             yield ManualEtcd(start.describe(), start, configurations, path.stat().st_mtime)
         except (OSError, ValueError, LookupError, TypeError, AttributeError) as problem:
-            _log.info("%s cannot be used: %r", path, problem)
+            _log.info("cannot use %s: %r", path, problem)
 
 
 def save_start(found: ManualEtcd, state: Path) -> None:
@@ -134,7 +134,7 @@ def save_start(found: ManualEtcd, state: Path) -> None:
         for old in _saved_files(state)[_MOST_SAVED:]:
             old.unlink()
     except (OSError, BackstayError) as problem:
-        _log.info("cannot save the command line of etcd in %s: %s", path, problem)
+        _log.info("cannot record the etcd command line in %s: %s", path, problem)
 
 
 def is_printable_setting(name: str, value: str) -> bool:
@@ -165,7 +165,7 @@ def _read_processes(host: Host) -> Iterator[ManualEtcd]:
                 start = _start_of(process, host)
                 yield ManualEtcd(start.describe(process.pid), start)
         except (OSError, ValueError) as problem:
-            _log.info("the settings of process %d cannot be read: %s", process.pid, problem)
+            _log.info("cannot read the configuration of process %d: %s", process.pid, problem)
 
 
 def _start_of(process: Process, host: Host) -> ManualStart:

@@ -45,7 +45,7 @@ class Probe[T]:
             self._thread.join(_LOOK_SECONDS)
             is_busy = self._processor_seconds() - before > _BUSY_SECONDS
             if time.monotonic() > self._deadline and not is_busy and not self._result.done():
-                return Unknown(self._what, "no answer in time", self._look)
+                return Unknown(self._what, "no response before the deadline", self._look)
         return self._result.result()
 
     def _run(self, work: Callable[[], T]) -> None:

@@ -31,7 +31,7 @@ def without_probes(manifest: str) -> str:
     spec = pod.get("spec") if isinstance(pod, dict) else None
     containers = spec.get("containers") if isinstance(spec, dict) else None
     if not isinstance(containers, list):
-        raise ValueError("the file is not the manifest of a pod")
+        raise ValueError("the file is not a pod manifest")
     removed = [
         container.pop(name)
         for container in containers

@@ -53,7 +53,7 @@ class Systemd:
             return state
         return Unknown(
             what=f"the state of {unit}",
-            why=done.stderr.strip() or "systemctl has reported no known state",
+            why=done.stderr.strip() or "systemctl did not report a known state",
             look=suggest(READ_ONLY, "systemctl status {}", unit),
         )
 
@@ -107,7 +107,9 @@ class Systemd:
                 f"`{arguments(['systemctl', *words])}` failed",
                 where=words[-1],
                 why=done.stderr.strip(),
-                next_step="" if os.geteuid() else f"correct what `{suggest(READ_ONLY, 'journalctl -n 50')}` shows",
+                next_step=""
+                if os.geteuid()
+                else f"fix the problem shown by `{suggest(READ_ONLY, 'journalctl -n 50')}`",
             )
 
     def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:

@@ -10,25 +10,27 @@ def describe(verdict: Verdict) -> str:
     """What is wrong with the cluster, as a part of a sentence: it begins with a small letter, and has no full stop."""
     match verdict:
         case verdicts.Finish(members):
-            return f"a recovery is not finished on {names_of(members)}"
+            return f"a recovery has not finished on {names_of(members)}"
         case verdicts.Repair(members):
             return f"{names_of(members)} cannot start or connect"
         case verdicts.Reconnect(members):
-            return f"the members do not reach each other, although etcd on {names_of(members)} runs with sound data"
+            return (
+                f"the members cannot reach each other, although etcd is running with intact data on {names_of(members)}"
+            )
         case verdicts.Choose(conflict, _, members):
             return conflict.value + (f" ({names_of(members)})" if members else "")
         case verdicts.Join(_, joining, gone):
-            return f"the cluster serves without {names_of((*joining, *gone))}"
+            return f"the cluster is running without {names_of((*joining, *gone))}"
         case verdicts.Start(missing):
-            return f"etcd on {names_of(missing)} does not serve this cluster"
+            return f"etcd on {names_of(missing)} is not serving as part of this cluster"
         case verdicts.Stranger(member):
-            return f"{member.host} belongs to another cluster"
+            return f"{member.host} belongs to a different cluster"
         case verdicts.Refusing(members):
             return members[0].refusal
         case verdicts.Healthy():
-            return "all members serve the same data"
+            return "all members are serving the same data"
         case verdicts.Bootstrap() | verdicts.NeedsKey() | verdicts.NoSource():
-            return "no majority serves the data of the cluster"
+            return "the cluster's data is not being served by a majority of members"
         case _:
             assert_never(verdict)
 

@@ -204,7 +204,7 @@ class Source:
     @classmethod
     def of_member(cls, host: str, fingerprint: Fingerprint) -> Source:
         """The data of a member, for an observer that cannot recover from it."""
-        return cls(host=host, name=f"the data of {host}", state=KnownState(fingerprint=fingerprint), is_own=True)
+        return cls(host=host, name=f"the data on {host}", state=KnownState(fingerprint=fingerprint), is_own=True)
 
     @property
     def fingerprint(self) -> Fingerprint:

@@ -32,11 +32,11 @@ class Reconnect:
 class Conflict(Enum):
     """Why no data is right without a decision. The values are for people."""
 
-    CLUSTERS = "the hosts serve different clusters"
-    MEMBERS_DIFFER = "the members serve different data"
-    MEMBER_AHEAD = "a member has writes that the serving cluster lacks"
-    BREAK = "the serving cluster has lost data"
-    SOURCES = "no source has all data of the others"
+    CLUSTERS = "the hosts belong to different clusters"
+    MEMBERS_DIFFER = "the members have inconsistent data"
+    MEMBER_AHEAD = "a member has writes that are missing from the running cluster"
+    BREAK = "the running cluster has lost data"
+    SOURCES = "no single source contains all the data in the others"
 
 
 @dataclass(frozen=True, slots=True)

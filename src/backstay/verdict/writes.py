@@ -222,10 +222,10 @@ def why_loss_unknown(state: ClusterState, source: Source) -> str:
     """
     others = [member for member in state.members if member.host != source.host]
     if ahead := [member for member in others if member.is_examined and member.log.last > source.last_entry]:
-        return f"the log of {ahead[0].name} goes further"
+        return f"{ahead[0].name} has later Raft log entries"
     compared, voters = count_compared_logs(state, source)
     if any(member.is_running for member in others) or not overlaps_every_majority(compared, voters, source):
-        return f"only the logs of {compared} of {voters} members could be compared"
+        return f"the Raft logs of only {compared} of {voters} members could be compared"
     return ""
 
 

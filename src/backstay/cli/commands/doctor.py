@@ -67,39 +67,47 @@ NAMES = {check.name: check for check in ALL}
 @hosts_option
 @statefulset_options
 @click.option(
-    "--only", default="", metavar="CHECKS", help=f"Run only these checks, comma-separated: {', '.join(NAMES)}."
+    "--only", default="", metavar="CHECKS", help=f"Run only these checks (comma-separated): {', '.join(NAMES)}."
 )
 @click.option(
     "--skip",
     default="",
     metavar="CHECKS",
-    help="Leave out these checks, or the warnings with these codes, comma-separated.",
+    help="Skip these checks or warning codes (comma-separated).",
 )
 @click.option(
     "--data-dir",
     type=click.Path(path_type=Path),
-    help="Look only at this data directory. If a host has several etcds, and with --hosts: examine the etcd that uses it.",
+    help="Check only this data directory. With --hosts, or on a host with several etcd instances, check the instance "
+    "that uses it.",
 )
-@click.option("--snapshot", type=click.Path(), help="Look only at this snapshot.")
+@click.option("--snapshot", type=click.Path(), help="Check only this snapshot file.")
 @click.option(
     "--backups",
     type=click.Path(path_type=Path),
     multiple=True,
-    help="Also check the backups in this directory; may be repeated.",
+    help="Also check the backups in this directory. Repeatable.",
 )
 @click.option(
     "--seen",
     multiple=True,
     metavar="LINE",
-    help="Another host's output of `backstay recover --look`, to compare etcd's data. Repeatable.",
+    help="Output of `backstay recover --look` from another host, used to compare the members' data. Repeatable.",
 )
-@click.option("--probe", is_flag=True, help="Also measure fsync on the data disk (writes and removes one small file).")
 @click.option(
-    "--before-upgrade", metavar="RELEASE", default="", help="List what prevents an upgrade to this release of etcd."
+    "--probe", is_flag=True, help="Also measure fsync latency on the data disk (writes and removes one small file)."
 )
-@click.option("--fix", is_flag=True, help="Repair the cause, after you confirm the plan.")
-@click.option("--cause", default="", help="With --fix: the cause to repair, from an earlier `doctor -o json`.")
-@click.option("--undo", is_flag=True, help="Take the last repair back.")
+@click.option(
+    "--before-upgrade",
+    metavar="RELEASE",
+    default="",
+    help="List anything that would block an upgrade to this etcd version.",
+)
+@click.option("--fix", is_flag=True, help="Repair the root cause after you confirm the plan.")
+@click.option(
+    "--cause", default="", help="With --fix, the cause to repair, as reported by an earlier `doctor -o json`."
+)
+@click.option("--undo", is_flag=True, help="Undo the last repair.")
 @unpacking_options
 @downloading("snapshot")
 def command(
@@ -122,21 +130,22 @@ def command(
     unpacking: Unpacking,
     connection: ConnectionSettings,
 ) -> int:
-    """Find out what is wrong with the etcd of this host, and what to do next.
+    """Diagnose etcd on this host and suggest the next step.
 
-    The command works even if the API server and etcd are down, and changes nothing without --fix or --undo.
+    This command works even if the API server and etcd are down. It does not change anything unless you pass --fix or --undo.
 
-    If etcd serves but is slow, it reads the metrics and the last hour of the log, and names the member and the cause.
+    If etcd is running but slow, doctor analyses its metrics and the last hour of its log to identify the member and the cause.
 
-    --fix saves what it will change, and makes the repair. Where possible, it then compares etcd's keys with those from before. If
-    etcd is then in a worse state, --fix undoes the repair. Without --cause, `--fix --yes` makes only two repairs: freeing space
-    after the alarm NOSPACE, and correcting the permissions of etcd's data and private keys. With --hosts, it repairs all hosts in
-    one plan, one after the other. If the repair restores a file from a backup that this host cannot decrypt, add --identity.
+    --fix saves a copy of whatever it is about to change, applies the repair and, where possible, compares the etcd keys before
+    and after. If etcd ends up in a worse state, the repair is undone. Without --cause, `--fix --yes` performs only two repairs:
+    reclaiming space after a NOSPACE alarm, and fixing the permissions of the etcd data and private keys. With --hosts, all hosts
+    are repaired one at a time under a single plan. If the repair restores a file from a backup that this host cannot decrypt,
+    add --identity.
 
-    The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a new diagnosis.
-    To accept a warning for good, add its code to `accept_warnings` of the cluster in backstay.toml.
+    The exit status is 0 if no problems are found, 3 for warnings and 4 for errors. After --fix, it reflects a new diagnosis. To
+    suppress a warning permanently, add its code to the cluster's `accept_warnings` setting in backstay.toml.
 
-    For the state of scheduled backups, use `backstay status`.
+    To check scheduled backups, use `backstay status`.
     """
     _refuse_wrong_usage(before_upgrade, fix=fix, cause=cause, undo=undo)
     skipped = _skipped_codes(skip)
@@ -197,7 +206,7 @@ def command(
     if warning:
         click.echo(f"Warning: {printable(warning)}", err=True)
     if plan is not None and not call.dry_run:
-        call.confirm("Do this now?")
+        call.confirm("Apply this plan now?")
         with outliving_the_terminal(), call.progress() as progress:
             outcome = plan.carry_out(job.executor(facts, progress))
             facts, diagnosis = job.examine(progress)
@@ -227,7 +236,9 @@ def selected(only: str, skip: str) -> tuple[Check, ...]:
     wanted = _names_in(only)
     unwanted = _names_in(skip)
     if unknown := [name for name in wanted if name not in NAMES]:
-        raise errors.Usage(f"doctor has no check {unknown[0]!r}", next_step=f"the checks are {', '.join(NAMES)}")
+        raise errors.Usage(
+            f"unknown doctor check {unknown[0]!r}", next_step=f"the available checks are {', '.join(NAMES)}"
+        )
     return tuple(check for check in ALL if (not wanted or check.name in wanted) and check.name not in unwanted)
 
 
@@ -236,8 +247,8 @@ def _skipped_codes(skip: str) -> tuple[str, ...]:
     codes = tuple(name for name in _names_in(skip) if name not in NAMES)
     if unknown := [code for code in codes if code not in catalogue()]:
         raise errors.Usage(
-            f"doctor has no check or warning {unknown[0]!r}",
-            next_step=f"-v shows the code of each warning; the checks are {', '.join(NAMES)}",
+            f"unknown doctor check or warning code {unknown[0]!r}",
+            next_step=f"use -v to see the code of each warning; the available checks are {', '.join(NAMES)}",
         )
     return codes
 
@@ -249,13 +260,13 @@ def _names_in(text: str) -> list[str]:
 def _refuse_wrong_usage(before_upgrade: str, *, fix: bool, cause: str, undo: bool) -> None:
     if before_upgrade and minor_of(before_upgrade) is None:
         raise errors.Usage(
-            f"{before_upgrade!r} is not a release of etcd", next_step="write the release as 3.6 or 3.6.16"
+            f"{before_upgrade!r} is not a valid etcd version", next_step="specify a version such as 3.6 or 3.6.16"
         )
     if fix and undo:
-        raise errors.Usage("--fix and --undo cannot be used together", next_step="use one of them")
+        raise errors.Usage("--fix and --undo cannot be used together", next_step="specify only one of them")
     if cause and not fix:
-        raise errors.Usage("--cause needs --fix", next_step="add --fix")
+        raise errors.Usage("--cause requires --fix", next_step="add --fix")
     if cause and cause not in CAUSES:
         raise errors.Usage(
-            f"{cause!r} is not a valid value of --cause", next_step=f"the causes are {', '.join(sorted(CAUSES))}"
+            f"{cause!r} is not a valid value for --cause", next_step=f"the valid causes are {', '.join(sorted(CAUSES))}"
         )

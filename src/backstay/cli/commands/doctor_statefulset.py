@@ -34,7 +34,7 @@ def examine_statefulset(
     if set(checks).isdisjoint(CHECKS):
         known = ", ".join(check.name for check in CHECKS)
         raise errors.Usage(
-            "none of these checks applies to pods", next_step=f"with --statefulset, the checks are {known}"
+            "none of these checks applies to pods", next_step=f"with --statefulset, the available checks are {known}"
         )
     connection = ask_password(connection)
     login, names = Login(connection.user, connection.password), [check.name for check in checks]
@@ -53,5 +53,5 @@ def examine_statefulset(
         if repairs and not call.dry_run:
             diagnosis = diagnose_statefulset(volumes, names, login, skipped, call.now().timestamp())
         elif fix and not repairs:
-            call.reporting.note("--fix has nothing to repair here")
+            call.reporting.note("--fix did not find anything that it can repair")
     return show_diagnosis(call, diagnosis, repairs, repair=asdict(repairs[0]) if repairs else None)

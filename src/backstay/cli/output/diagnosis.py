@@ -59,7 +59,7 @@ def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verb
     ]
     advice = _advice_lines(facts, diagnosis, warning, prevention, has_sheet=has_sheet, verbose=verbose)
     screen = with_sheet(answer, sheet if has_sheet else FactSheet(), advice, verbose=verbose)
-    places = "\n".join(paragraph(f"Looked at: {place}") for place in facts.looked_at)
+    places = "\n".join(paragraph(f"Checked: {place}") for place in facts.looked_at)
     accepted = accepted_text(facts.accepted_codes, diagnosis.accepted, diagnosis.findings)
     details = (places, findings_text(diagnosis.findings, diagnosis.explains), accepted) if verbose else ()
     return "\n\n".join(filter(None, (*details, screen)))
@@ -78,7 +78,7 @@ def _cause_lines(diagnosis: Diagnosis, most_lines: int, *, has_sheet: bool) -> I
 
 def unknown_lines(symptoms: str, most_lines: int) -> Iterator[str]:
     """The beginning of an answer without a cause."""
-    yield "etcd is not healthy, and doctor has no proof of why. This is what it saw."
+    yield "etcd is unhealthy, but doctor could not determine the cause. Observed symptoms:"
     yield from labelled("SEEN", symptoms, most_lines)
 
 
@@ -92,7 +92,7 @@ def _advice_lines(
     if warning is not None and (event := _event_of(warning, facts)) is not None:
         (_, command), (_, acceptance) = event.steps()
         warned = f"{warning.evidence}. {event.protection(facts.now)}"
-        task = "; ".join(filter(None, (f"if that was intended: `{acceptance}`", task)))
+        task = "; ".join(filter(None, (f"if this was intentional, run `{acceptance}`", task)))
     elif warning is not None:
         remedy = warning.remedy
         command = NO_COMMAND if command.runs("explain") else command  # it would only repeat the remedy
@@ -162,7 +162,7 @@ def accepted_text(codes: Collection[str], accepted: Sequence[Finding], shown: Se
     """A line for each `accepted` warning, and for each of the accepted `codes` that was not found."""
     absent = acceptable(codes) - {finding.code for finding in (*accepted, *shown)}
     lines = [f"{finding.sentence} [{finding.code}]" for finding in accepted]
-    lines += [f"not found now [{code}]" for code in sorted(absent)]
+    lines += [f"not currently detected [{code}]" for code in sorted(absent)]
     return "\n".join(paragraph(printable(f"ACCEPTED: {line}")) for line in lines)
 
 
@@ -170,7 +170,7 @@ def report_unacceptable(call: Call, codes: Iterable[str]) -> None:
     """Say which of the `codes` of --skip or `accept_warnings` have no effect."""
     for code in sorted(set(codes)):
         if why := why_not_acceptable(code):
-            call.reporting.warn(f"{code} cannot be skipped or accepted, because {why}")
+            call.reporting.warn(f"{code} cannot be skipped or suppressed because {why}")
 
 
 def _proof_text(proof: Finding | None) -> str:
@@ -197,7 +197,7 @@ def background_lines(background: Background, *, has_sheet: bool) -> Iterator[str
     if background.changed and not has_sheet:
         yield from labelled("FILES", f"changed since etcd started: {background.changed}", 3)
     if background.unread and not has_sheet:
-        yield from labelled("NOTE", f"doctor could not read {', nor '.join(background.unread)}", 3)
+        yield from labelled("NOTE", f"doctor could not read {' or '.join(background.unread)}", 3)
 
 
 def background_data(background: Background) -> dict[str, Plain]:
@@ -215,11 +215,11 @@ def background_data(background: Background) -> dict[str, Plain]:
 def plan_text(repair: Repair, diagnosis: Diagnosis, *, is_undo: bool) -> str:
     """The steps of a repair and their diff, so that a person can check them, or make the changes by hand."""
     lines = [] if is_undo or diagnosis.repair is None else list(labelled("CAUSE", diagnosis.sentence, 6))
-    lines.append(f"Plan: take back these steps of `{repair.title}`" if is_undo else f"Plan: {repair.title}")
+    lines.append(f"Plan: undo these steps of `{repair.title}`" if is_undo else f"Plan: {repair.title}")
     for number, step in enumerate(repair.steps[:LISTED_STEPS], start=1):
         lines.append(f"  {number}. {step}{'' if step.can_be_undone else ' (cannot be undone)'}")
     if more := repair.steps[LISTED_STEPS:]:
-        lines.append(f"  and {counted(len(more), 'more step')}; --dry-run -o json lists them")
+        lines.append(f"  and {counted(len(more), 'more step')}; use --dry-run -o json to list them")
     diff = (line for step in repair.steps for line in step.diff(is_undo=is_undo))
     return "\n".join(printable(from_here(line)) for line in (*lines, *diff))
 
@@ -227,18 +227,18 @@ def plan_text(repair: Repair, diagnosis: Diagnosis, *, is_undo: bool) -> str:
 def report_no_repair(call: Call, wanted: str, found: str, *, has_repair: bool) -> None:
     """Say why --fix changes nothing. `wanted` is the value of --cause, and `found` the cause that doctor has found."""
     if wanted and wanted != found:
-        call.reporting.warn(
-            f"nothing was changed, because doctor found the cause `{found}`, but --cause names `{wanted}`"
-        )
+        call.reporting.warn(f"nothing was changed because doctor diagnosed `{found}`, but --cause specifies `{wanted}`")
     elif has_repair and (wanted or not call.yes):  # --hosts examines the hosts again for its screen
-        call.reporting.warn("nothing was changed, because doctor has found this repair only now; run the command again")
+        call.reporting.warn(
+            "nothing was changed because doctor has only just identified this repair; run the command again"
+        )
     elif has_repair:
         allow = fragment("--cause {}", found)
         call.reporting.warn(
-            f"nothing was changed, because --yes alone does not allow this repair; to allow it, also add {allow}"
+            f"nothing was changed because --yes alone does not authorise this repair; add {allow} to allow it"
         )
     else:
-        call.reporting.note("--fix has nothing to repair here")
+        call.reporting.note("--fix did not find anything that it can repair")
 
 
 def as_data(
@@ -295,5 +295,5 @@ def _other_findings(diagnosis: Diagnosis, shown: Finding | None) -> str:
     notes = sum(finding.severity is Severity.NOTE for finding in unrelated)
     counts = ((len(codes[3:]), "more warning"), (len(others) - len(unrelated), "consequence"), (notes, "note"))
     parts = [*codes[:3], *(counted(count, word) for count, word in counts if count)]
-    first = "" if diagnosis.cause == NONE else "repair the cause first; "
+    first = "" if diagnosis.cause == NONE else "fix the cause first; "
     return f"{', '.join(parts)} ({first}see --verbose)" if parts else ""

@@ -52,7 +52,7 @@ def with_answers(
         server = _with_reasons(server, facts, probes, host)
     result = kubectl.result()
     if isinstance(result, Unknown):
-        result = KubectlResult("the server of kubectl", result.why)
+        result = KubectlResult("the server that kubectl uses", result.why)
     return replace(server, kubectl=result)
 
 
@@ -65,8 +65,8 @@ def _try_kubectl(host: Host, clock: Clock, *, is_up: bool) -> KubectlResult | No
 
 
 def _with_reasons(server: ApiServerFacts, facts: Facts, probes: Probes, host: Host) -> ApiServerFacts:
-    reading = probes.start("the API server's log", lambda: api_server_log(host, server.unit), calls_program=True)
-    starter = probes.start("the API server's unit", lambda: _starter_of(server, host), calls_program=True)
+    reading = probes.start("the API server log", lambda: api_server_log(host, server.unit), calls_program=True)
+    starter = probes.start("the API server unit", lambda: _starter_of(server, host), calls_program=True)
     address = _address(facts)
     checks = server.failed_checks
     if not checks and address is not None and server.ready is not None:

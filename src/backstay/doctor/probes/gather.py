@@ -109,7 +109,7 @@ def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progr
     """The facts for the search that `find` returns. It is a function, because it reads the host too, and may hang."""
     probes = Probes()
     facts = Facts(clock.now(), host.root, silent_mounts=host.silent_mounts())
-    search = probes.start("etcd's settings", find).result_or_error()
+    search = probes.start("the etcd configuration", find).result_or_error()
     if isinstance(search, Unknown):
         return replace(facts, blocked=search)
     asked = replace(
@@ -158,7 +158,7 @@ def _of_host(
     asked: Facts, search: Search, probes: Probes, host: Host, clock: Clock, progress: Progress
 ) -> Facts | Unknown:
     """Three rounds, of which each needs the facts of the one before: the members, the host, and what the backups add."""
-    progress.begin("asking the members", None)
+    progress.begin("querying the members", None)
     installed = probes.start("the processes", partial(_with_installation, asked, search, host, clock)).result_or_error()
     if isinstance(installed, Unknown):
         return installed
@@ -166,18 +166,20 @@ def _of_host(
     peers = Probes(math.inf).start("the other members", lambda: members.ask_peers(installed, probes, host, clock))
     quick_answer = probes.start("the API server", lambda: api_server.ask(installed, clock, ANSWER_SECONDS))
     late_answer = probes.start("the API server", lambda: api_server.ask(installed, clock, BUSY_SECONDS))
-    other_etcds = probes.start("the other etcds of this host", lambda: members.decide_on_other_etcds(installed, clock))
+    other_etcds = probes.start(
+        "the other etcd instances on this host", lambda: members.decide_on_other_etcds(installed, clock)
+    )
     running: _Running = {
         "backups": probes.start(
             "the backups", lambda: backup_files.look(host, directories, installed.data_dir, silent)
         ),
         "named_files": probes.start(
-            "the files of --backups",
+            "the files in --backups",
             lambda: backups.verify_named(installed, search.unpacking),
             _verify_command(search.named_backups),
         ),
         "breaks": probes.start("the holds in the repositories", search.read_breaks, _STATUS, calls_program=True),
-        "backup_troubles": probes.start("the state of the backups", search.read_troubles, _STATUS, calls_program=True),
+        "backup_troubles": probes.start("the backup status", search.read_troubles, _STATUS, calls_program=True),
         "other_stores": probes.start("other data directories", lambda: store.other_stores(installed, host)),
         "backup_with_files": probes.start(
             "which backup contains the missing files",
@@ -192,14 +194,14 @@ def _of_host(
         "the API server", lambda: api_server.with_answers(facts, ready, probes, host, clock)
     )
     signs = Probes(math.inf).start(  # it has deadlines of its own
-        "the vital signs", lambda: vitals.take_vitals(facts, host, clock) if search.takes_vitals else ()
+        "the etcd health metrics", lambda: vitals.take_vitals(facts, host, clock) if search.takes_vitals else ()
     )
 
-    progress.begin("looking at the host and the data", None)
+    progress.begin("checking the host and its data", None)
     running["hashes"] = probes.start("the members' hashes", lambda: members.hashes(facts, clock), _HASHES)
     handshakes = probes.start("the other members' certificates", lambda: peer_ports.wrong_certificates(facts))
     firewall = Probes(_FIREWALL_SECONDS).start("the firewall", lambda: peer_ports.dropping_rule(facts, host))
-    files = probes.start("etcd's files", lambda: disks.with_disks(machine.with_files(facts, host, clock), host))
+    files = probes.start("the etcd files", lambda: disks.with_disks(machine.with_files(facts, host, clock), host))
     running |= _of_services(facts, probes, host) | _of_own_member(facts, search, probes, host, progress)
     if isinstance(with_files := files.result_or_error(), Unknown):
         return with_files
@@ -214,19 +216,19 @@ def _of_host(
         ),
     }
     if whole.is_start_pending and (etcd := whole.installation) is not None:
-        running["log"] = probes.start("etcd's log", lambda: read_log(host, etcd), calls_program=True)
+        running["log"] = probes.start("the etcd log", lambda: read_log(host, etcd), calls_program=True)
     if whole.is_data_unmounted:
         running["is_empty"] = probes.start("the keys in etcd", lambda: backups.is_etcd_empty(whole))
     last = replace(_completed(whole, running), peers=known(peers.result_or_error()))
     last = replace(last, certificates=machine.needed_names(last), wrong_certificates=tuple(known(handshakes.result())))
-    running = {"compared": probes.start("the data of the members", lambda: members.compare_data(last, clock))}
-    running["saved"] = probes.start("the data in the newest backup", lambda: members.own_sources(last))
-    refusal = Probes(PROGRAM_SECONDS).start("recover's checks", partial(_refusal, last, host, clock))
+    running = {"compared": probes.start("the members' data", lambda: members.compare_data(last, clock))}
+    running["saved"] = probes.start("the data in the latest backup", lambda: members.own_sources(last))
+    refusal = Probes(PROGRAM_SECONDS).start("the recovery preflight checks", partial(_refusal, last, host, clock))
     last = _completed(last, running | {"other_etcds": other_etcds})
     answers = server.result_or_error()
     last = last if isinstance(answers, Unknown) else replace(last, api_server=answers)
     keys = Probes(_ENCRYPTION_SECONDS).start(
-        "whether the API server can decrypt etcd's values",
+        "whether the API server can decrypt the values in etcd",
         partial(encryption.lost_keys, last, search.last_report, search.given_up, search.read_backups),
     )
     last = replace(last, vitals=known(signs.result_or_error()), lost_keys=keys.result())
@@ -291,20 +293,20 @@ def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, pro
     if etcd is None or etcd.data_dir is None or data_dir is None or facts.unreadable:
         return {}
     history = partial(store.history, data_dir, etcd.wal_dir, whole=is_down or bool(facts.upgrade_to))
-    running: _Running = {"history": probes.start("the versions in the data", history)}
+    running: _Running = {"history": probes.start("the etcd versions recorded in the data", history)}
     if is_down:
         alone = suggest(OWN, "sudo backstay doctor --data-dir {}", data_dir)
         stored = partial(store.of_member, data_dir, etcd.wal_dir, progress, facts.silent_mounts)
         running["stored"] = probes.start("the state of the data", stored, alone)
     elif facts.lock is not None:
         uncovered = partial(store.uncovered_entries, data_dir, etcd.wal_dir)
-        running["uncovered_entries"] = probes.start("the files of the log", uncovered)
+        running["uncovered_entries"] = probes.start("the WAL files", uncovered)
     if is_down or facts.has_other_cgroup_driver or (facts.live is not None and facts.live.cut_off):
-        running["log"] = probes.start("etcd's log", lambda: read_log(host, etcd), calls_program=True)
+        running["log"] = probes.start("the etcd log", lambda: read_log(host, etcd), calls_program=True)
     if is_down and etcd.manifest is not None:
         running["kubelet_log"] = log_files.journal(KUBELET, facts, probes, host)
     if search.probe:
-        running["sync_seconds"] = probes.start("the time of a sync", lambda: disks.sync_seconds(data_dir))
+        running["sync_seconds"] = probes.start("the fsync latency", lambda: disks.sync_seconds(data_dir))
     return running
 
 

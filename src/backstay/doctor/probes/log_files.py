@@ -28,7 +28,7 @@ _LAST_END_SECONDS = 5.0
 
 def journal(unit: str, facts: Facts, probes: Probes, host: Host) -> Probe[Log]:
     """Begin to read the journal of another unit."""
-    place = f"the journal of {unit}"
+    place = f"the {unit} journal"
     return probes.start(
         place, lambda: parse_log(place, host.journal(unit)), show_log(facts.services, unit), calls_program=True
     )
@@ -41,12 +41,12 @@ def with_last_end(facts: Facts, host: Host) -> Facts:
     if etcd is None or not facts.has_own_etcd or (facts.serves and not has_restarted):
         return facts
     probes = Probes(_LAST_END_SECONDS)
-    ended = probes.start("how etcd's container has ended", lambda: last_exit(host, etcd, ETCD))
+    ended = probes.start("how the etcd container exited", lambda: last_exit(host, etcd, ETCD))
     if etcd.manifest is not None and facts.serves:
-        failure = probes.start("the kubelet's events", partial(read_probe_failure, facts)).result()
+        failure = probes.start("the kubelet events", partial(read_probe_failure, facts)).result()
         facts = replace(facts, probe_failure="" if isinstance(failure, Unknown) else failure)
     if etcd.manifest is not None and facts.kubelet_log is None:
-        log = probes.start("the kubelet's journal", lambda: parse_log(KUBELET, host.journal(KUBELET))).result()
+        log = probes.start("the kubelet journal", lambda: parse_log(KUBELET, host.journal(KUBELET))).result()
         facts = replace(facts, kubelet_log=None if isinstance(log, Unknown) else log)
     found = ended.result()
     return replace(facts, last_exit=None if isinstance(found, Unknown) else found)
@@ -56,7 +56,7 @@ def api_server_log(host: Host, unit: str) -> Log | None:
     """The end of the log of the API server's `unit`, or else of its static pod; None if there is none."""
     if unit:
         restarts = host.units.restarts(unit) if host.units is not None else 0
-        return parse_log(f"the journal of {unit}", host.journal(unit), restarts=restarts)
+        return parse_log(f"the {unit} journal", host.journal(unit), restarts=restarts)
     tail = read_pod_logs(host, f"*_{API_SERVER}-*/{API_SERVER}/*.log")
     return parse_log(tail.place, tail.lines, tail.modified, tail.restarts) if tail is not None else None
 

@@ -69,7 +69,7 @@ def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: C
     if stands_by and (recovery := last_recovery(host, clock, selected)) is not None and recovery.state in ON_STANDBY:
         found = discover(host.root, files=files_of(host, recovery.plan), data_dir=selected)  # with its manifests
     if etcd := unmanaged_etcd(found, options, host):
-        reason = f"found the etcd of process {etcd.process} at {etcd.endpoint}, which somebody has started by hand"
+        reason = f"found a manually started etcd (process {etcd.process}) at {etcd.endpoint}"
         found = replace(found, found=(etcd,), chosen=etcd, reasons=(reason,))
         options = ConnectionOptions.of(etcd.client_urls[:1], etcd.credentials)
     data_dir = found.chosen.data_dir if found.chosen is not None else None
@@ -284,11 +284,11 @@ def why_not_run(program: Path) -> str:
         is_noexec = os.statvfs(program).f_flag & getattr(os, "ST_NOEXEC", 0)
         return "its file system is mounted with noexec" if is_noexec else "it is not executable"
     if head.startswith(_DOWNLOADS):
-        return "it is an archive or a web page, and not a program"
+        return "it is an archive or a web page, not an executable"
     made_for = _PROCESSORS.get(int.from_bytes(head[18:20], "little")) if head.startswith(_ELF) else None
     own = os.uname().machine
     if made_for is not None and own not in (made_for, _ALSO_RUN_BY.get(made_for)):
-        return f"it is made for {made_for}, and this host is {own}"
+        return f"it was built for {made_for}, but this host is {own}"
     return ""
 
 
@@ -419,17 +419,15 @@ def _certificate_paths(facts: Facts) -> Iterator[CertificatePaths]:
         authority = Path(etcd.credentials.cacert) if etcd.credentials.cacert else None
         if etcd.credentials.cert:
             own, key = Path(etcd.credentials.cert), Path(etcd.credentials.key)
-            yield CertificatePaths("client certificate of this tool", own, key, authority)
+            yield CertificatePaths("backstay client certificate", own, key, authority)
         if client := of_server.get("etcd-certfile"):
             trusted = etcd.paths.get("trusted-ca-file", authority)
-            yield CertificatePaths(
-                "client certificate of the API server", client, of_server.get("etcd-keyfile"), trusted
-            )
+            yield CertificatePaths("API server client certificate", client, of_server.get("etcd-keyfile"), trusted)
     shown = (
         facts.server.directory / "tls/serving-kube-apiserver.crt" if facts.server else of_server.get("tls-cert-file")
     )
     if shown is not None and os.path.exists(shown):
-        yield CertificatePaths("certificate of the API server", shown)
+        yield CertificatePaths("API server certificate", shown)
 
 
 def _outdated_pods(facts: Facts, host: Host) -> tuple[str, ...]:

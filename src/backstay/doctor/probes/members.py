@@ -93,7 +93,7 @@ def _if_listening(health: EndpointHealth) -> EndpointHealth:
 
 def without_answer(options: ConnectionOptions, why: str) -> LiveFacts:
     """The facts about endpoints whose probe has failed."""
-    problem = errors.DeadlineExceeded("the member did not answer", why=why)
+    problem = errors.DeadlineExceeded("the member did not respond", why=why)
     return LiveFacts(tuple(EndpointHealth(endpoint, problem=problem) for endpoint in options.endpoints))
 
 
@@ -262,11 +262,11 @@ def _ask_peer(member: Member, etcd: Installation, clock: Clock) -> Peer:
             found.id,
         )
         return replace(_peer(member, etcd, ""), listens=True, answer=answer)
-    why = f"its {'client' if found.url else 'peer'} port accepts no connection"
+    why = f"its {'client' if found.url else 'peer'} port is not accepting connections"
     if found.status is Status.RUNS and not found.url:
-        why = "it serves only clients on its own host"
+        why = "it only serves clients on its own host"
     if found.status is Status.RUNS and found.url and accepts(found.url):
-        why = "it accepts connections, but does not answer"
+        why = "it accepts connections but does not respond"
     return replace(_peer(member, etcd, why), listens=found.status is Status.RUNS)
 
 

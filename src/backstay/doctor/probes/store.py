@@ -97,7 +97,7 @@ def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
     if not is_locked(database):  # no etcd runs at this moment, so the writes are from an etcd that fails at each start
         return stored
     in_use = errors.DirectoryInUse(
-        f"etcd is running and writes to `{data_dir}`, so doctor cannot check the files", where=str(database)
+        f"doctor cannot check the files because etcd is running and writing to `{data_dir}`", where=str(database)
     )
     return StoredFacts(database, None, problem=in_use)
 
@@ -125,12 +125,12 @@ def history(data_dir: Path, log_dir: Path | None, *, whole: bool) -> History:
     try:
         found = _with_old_entries(found, snap, log_dir or data_dir / "member" / "wal")
     except (BackstayError, OSError) as problem:
-        found = found._replace(unread=f"the write-ahead log cannot be read: {problem}")
+        found = found._replace(unread=f"cannot read the WAL: {problem}")
     try:
         with open_file(data_dir / _DATABASE) as store:
             contents = contents_of(store)
     except (BackstayError, OSError) as problem:
-        return found._replace(unread=f"the database cannot be read: {problem}")
+        return found._replace(unread=f"cannot read the database: {problem}")
     learners = tuple(member.name or hex_id(member.id) for member in contents.members if member.is_learner)
     return found._replace(
         storage_version=contents.storage_version,
@@ -212,10 +212,8 @@ def _of_files(data_dir: Path, log_dir: Path) -> StoredFacts:
     around = [finding for finding in contents.findings if finding.code != DIRECTORY_MODE_WRONG.code]
     stored = _inspected(data_dir / "member" / "snap" / "db", with_trailer=False)
     if not contents.segments and _was_never_used(stored):
-        absent = errors.SourceNotFound(
-            "etcd has created this database, but has never finished starting", where=str(stored.path)
-        )
-        unused = DIRECTORY_NO_MEMBER.at(str(data_dir), "etcd has created files here, but has never finished starting")
+        absent = errors.SourceNotFound("etcd created this database but never finished starting", where=str(stored.path))
+        unused = DIRECTORY_NO_MEMBER.at(str(data_dir), "etcd created files here but never finished starting")
         return StoredFacts(stored.path, None, log_findings=(unused,), problem=absent)
     try:
         around += _log_findings(data_dir / "member" / "snap", log_dir, stored.inspection, contents)
@@ -306,7 +304,7 @@ def _with_old_entries(found: History, snap: Path, log_dir: Path) -> History:
     taken = max((name.index for name in names if name is not None), default=0)
     log = read_segments(log_dir, taken, newest=copied)
     if damage := [finding for finding in log.findings if finding.severity is Severity.ERROR]:
-        found = found._replace(unread=f"the write-ahead log is damaged: {damage[0].evidence}")
+        found = found._replace(unread=f"the WAL is corrupt: {damage[0].evidence}")
     taken = max((snapshot.index for snapshot in log.usable_snapshots), default=taken)
     for entry in log.entries:
         is_old = entry.index > taken and entry.kind is EntryType.NORMAL and entry.data[:1] in _OLD_FIELDS

@@ -121,7 +121,7 @@ def _is_suspect(targets: Sequence[_Target], facts: Facts) -> bool:
     was_late = (facts.live is not None and facts.live.was_late) or any(target.was_late for target in targets)
     delayed = [member.name for member in members if is_delayed(member)]
     ailments = find_ailments(recent)
-    _log.info("late answers: %s; delayed: %s; signs: %s", was_late, delayed, [one.evidence for one in ailments])
+    _log.info("late responses: %s; delayed: %s; signs: %s", was_late, delayed, [one.evidence for one in ailments])
     return bool(was_late or delayed or ailments)
 
 
@@ -278,7 +278,7 @@ def _with_host(member: Vitals, facts: Facts, host: Host) -> Vitals:
         main_client=_main_client(facts),
         repaired=_last_intervention(host, member.now),
     )
-    found = Probes().start("etcd's log", lambda: _with_log(member, etcd, facts, host), calls_program=True).result()
+    found = Probes().start("the etcd log", lambda: _with_log(member, etcd, facts, host), calls_program=True).result()
     return member if isinstance(found, Unknown) else found
 
 

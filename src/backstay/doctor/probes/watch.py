@@ -52,7 +52,7 @@ def gather_for_watch(
             host.disk(path) if path and os.path.exists(path) else None for path in (etcd.data_dir, etcd.wal_dir)
         )
         facts = replace(facts, data_disk=data, wal_disk=log, certificates=machine.certificates_of(facts))
-    used = {"CA": options.credentials.cacert, "client certificate of this tool": options.credentials.cert}
+    used = {"CA": options.credentials.cacert, "backstay client certificate": options.credentials.cert}
     seen = {certificate.path for certificate in facts.certificates}
     own = (read(CertificatePaths(what, Path(file))) for what, file in used.items() if file and Path(file) not in seen)
     return replace(facts, certificates=(*facts.certificates, *own), vitals=vitals.take_vitals(facts, host, clock))

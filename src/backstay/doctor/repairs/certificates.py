@@ -37,7 +37,7 @@ def sign_again(paths: CertificatePaths, member: str, now: datetime) -> tuple[Wri
     steps = []
     if key is None or (old is not None and not generate.is_key_of(key, old)):
         key = generate.new_key(Algorithm.RSA_2048)
-        steps.append(WriteFile.of("create a key", paths.key, generate.key_pem(key).decode(), mode=0o600))
+        steps.append(WriteFile.of("create a private key", paths.key, generate.key_pem(key).decode(), mode=0o600))
 
     if old is None:
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, member)])

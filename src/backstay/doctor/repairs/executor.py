@@ -142,7 +142,7 @@ class Executor:
         with exclusive(self.machine.host, self.machine.disk, has_driver=self.has_driver):
             journal = self.last()
             if journal.state in IN_ROLLBACK:
-                return self._undo(journal, "the interrupted undo is finished")
+                return self._undo(journal, "finished the interrupted undo")
             return self._run(journal)
 
     def undo(self) -> Outcome:
@@ -151,7 +151,7 @@ class Executor:
             journal = self.last()
             if not journal.is_open:
                 self._require_restartable(journal.repair.steps)
-            return self._undo(journal, "every file of the repair is as before")
+            return self._undo(journal, "all files changed by the repair have been restored")
 
     def undo_warning(self, facts: Facts) -> str:
         """What an undo of the last repair means for the writes since that repair; "" if they are not affected."""
@@ -163,13 +163,13 @@ class Executor:
         else:
             writes = counted(max(0, facts.revision - journal.revision), "write")
         condition = (
-            "The repair gave etcd other data, so"
+            "The repair switched etcd to different data, so"
             if journal.switches_data
-            else "If the repair gave etcd other data, then"
+            else "If the repair switched etcd to different data, then"
         )
         return (
-            f"etcd has stored {writes} since the repair. {condition} after the undo, etcd serves neither these writes nor the "
-            f"rest of its present data, which stays in {facts.data_dir}"
+            f"etcd has stored {writes} since the repair. {condition} after the undo, etcd will no longer serve these "
+            f"writes or the rest of its current data, which will remain in {facts.data_dir}"
         )
 
     def last(self) -> RepairJournal:
@@ -178,11 +178,11 @@ class Executor:
             journal := journals.newest(self.machine.host, self.machine.disk, self.machine.clock, self.data_dir)
         ) is None:
             raise errors.RepairRefused(
-                "this host has no repair to undo",
+                "there is no repair to undo on this host",
                 where=str(self.machine.host.path(journals.DIRECTORY)),
                 next_step=advice(
-                    "if you did not use sudo, try again with it. To undo `backstay recover` instead of `doctor --fix`, run "
-                    "`sudo backstay recover --rollback`"
+                    "if you ran this command without sudo, retry with sudo. To undo `backstay recover` rather than "
+                    "`doctor --fix`, run `sudo backstay recover --rollback`"
                 ),
             )
         return journal
@@ -218,10 +218,10 @@ class Executor:
                     step.apply(self.machine)
                 except (BackstayError, OSError) as problem:
                     journal.add("failed", step=str(number), why=str(problem))
-                    return self._undo(journal, f"step {number} has failed: {problem}")
+                    return self._undo(journal, f"step {number} failed: {problem}")
                 journal.add("done", step=str(number))
         verdict = RepairResult.REPAIRED
-        proof = "all steps are done"
+        proof = "all steps completed"
         revision = None
         if repair.affects_etcd:
             facts, diagnosis = self._wait_for_etcd(journal)
@@ -230,19 +230,19 @@ class Executor:
             if waits_for_other_host(facts, diagnosis):
                 verdict, proof = (
                     RepairResult.APPLIED,
-                    "etcd runs, and waits until the other hosts have valid certificates",
+                    "etcd is running and waiting for the other hosts to have valid certificates",
                 )
             elif not facts.serves and isinstance(facts.log, Log) and (error := facts.log.error_since(began)):
-                proof += f"; etcd's last error: {error}"
+                proof += f"; last etcd error: {error}"
             elif (
                 verdict is RepairResult.REPAIRED and repair.restarts_api_server and (why := why_api_server_fails(facts))
             ):
                 verdict = RepairResult.APPLIED
-                proof = f"etcd serves, but the API server is not ready: {why}"
+                proof = f"etcd is accepting requests, but the API server is not ready: {why}"
             is_in_doubt = verdict is RepairResult.APPLIED and repair.has_way_back
             if is_in_doubt and not has_other_reason(facts, diagnosis, repair, began):
                 verdict = RepairResult.UNDONE
-        _log.info("the repair `%s`: %s", repair.title, proof)
+        _log.info("repair `%s`: %s", repair.title, proof)
         if verdict is RepairResult.UNDONE:
             return self._undo(journal, proof)
         journal.advance(Event.FINISH, state=verdict, proof=proof, revision=revision)
@@ -294,7 +294,7 @@ class Executor:
         journal.advance(Event.END_ROLLBACK)
 
         if journal.served and journal.repair.affects_etcd and not self._wait_for_etcd(journal)[0].serves:
-            remaining.insert(0, "etcd does not serve after the undo")
+            remaining.insert(0, "etcd is not accepting requests after the undo")
         if remaining:
             return Outcome(state=RepairResult.NOT_UNDONE, proof="; ".join([*remaining, why]), journal=journal.path)
         return Outcome(state=RepairResult.UNDONE, proof=why, journal=journal.path)
@@ -303,26 +303,29 @@ class Executor:
         """Compare etcd after the steps with etcd before them. `UNDONE` means that the steps must be undone."""
         before = journal.known_keys
         if not facts.serves and journal.served:
-            return RepairResult.UNDONE, "etcd served before the repair, but not after it"
+            return RepairResult.UNDONE, "etcd was accepting requests before the repair, but not after it"
         if not facts.serves:
-            return RepairResult.APPLIED, "etcd does not serve yet"
+            return RepairResult.APPLIED, "etcd is not accepting requests yet"
         if before is None:
-            return RepairResult.REPAIRED, "etcd serves; its keys could not be read before the repair"
+            return RepairResult.REPAIRED, "etcd is accepting requests; its keys could not be read before the repair"
         if (facts.revision or 0) < before.revision:
-            proof = f"etcd had the revision {before.revision} before the repair, but only {facts.revision} after it"
+            proof = f"etcd was at revision {before.revision} before the repair, but is only at revision {facts.revision} now"
             return RepairResult.UNDONE, proof
         try:
             with self._open_live(facts) as source:
                 after = _keys_of(source, before.revision)
         except BackstayError as problem:  # compacted in the meantime, or this user may not read keys
-            proof = f"etcd serves at revision {facts.revision}; its keys were not compared: {problem.what}"
+            proof = (
+                f"etcd is accepting requests at revision {facts.revision}; its keys were not compared: {problem.what}"
+            )
             return RepairResult.REPAIRED, proof
         if after != before:
             proof = (
-                f"etcd has other keys at revision {before.revision} than before: {after.keys}, and not {before.keys}"
+                f"the keys at revision {before.revision} differ from those before the repair ({after.keys} keys now, "
+                f"{before.keys} before)"
             )
             return RepairResult.UNDONE, proof
-        proof = f"etcd serves, and has the same {counted(after.keys, 'key')} at revision {after.revision} as before"
+        proof = f"etcd is accepting requests and has the same {counted(after.keys, 'key')} at revision {after.revision} as before"
         return RepairResult.REPAIRED, proof
 
     def _wait_for_etcd(self, journal: RepairJournal) -> tuple[Facts, Diagnosis]:
@@ -383,7 +386,7 @@ def _keys_in(database: Path, clock: Clock) -> KnownKeys:
         with StoredSource(open_store(database, refuse_in_use=False)) as source:
             keys = _keys_of(source, source.revision)
         if database.stat().st_mtime_ns != written:
-            raise errors.SourceChanged("etcd has written while the keys were read", where=str(database))
+            raise errors.SourceChanged("etcd wrote to the database while the keys were being read", where=str(database))
         return keys
 
     return between_starts(read, clock)

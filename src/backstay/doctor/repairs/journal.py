@@ -38,7 +38,7 @@ class RepairJournal(Journal):
         super().__init__(path, lines, disk, clock)
         plan = lines[0]["plan"]
         if plan["format"] != FORMAT:
-            raise ValueError(f"it has the format {plan['format']}")
+            raise ValueError(f"unsupported format {plan['format']}")
         self.repair = Repair(
             title=plan["title"], steps=tuple(map(step_from_json, plan["steps"])), is_safe=plan["is_safe"]
         )

@@ -74,7 +74,7 @@ class Machine:
     def cluster(self) -> ConnectionOptions:
         """The options. Raises `NoEtcdFound` if there are none."""
         if self.options is None:
-            raise errors.NoEtcdFound("the repair needs a connection to etcd")
+            raise errors.NoEtcdFound("the repair requires a connection to etcd")
         return self.options
 
     @contextlib.contextmanager
@@ -193,9 +193,10 @@ class WriteFile(Step):
     def require_unchanged(self) -> None:
         if text_of(self.path) not in (self.before, self.after):
             raise errors.RepairRefused(
-                f"somebody has changed `{self.path}` since the repair was planned",
+                f"`{self.path}` has been modified since the repair was planned",
                 where=str(self.path),
-                next_step="make the change by hand; if the repair had begun, its journal has the old and the new text",
+                next_step="make the change manually; if the repair had already started, its journal contains the old "
+                "and new file contents",
             )
 
     def diff(self, *, is_undo: bool = False) -> Iterator[str]:
@@ -282,7 +283,7 @@ class MakeDirectory(Step):
     gid: int
 
     def __str__(self) -> str:
-        return f"create the directory {self.path} for the user {self.uid}"
+        return f"create directory {self.path} owned by user {self.uid}"
 
     def apply(self, machine: Machine) -> None:
         self.path.mkdir(0o700, parents=True, exist_ok=True)
@@ -311,7 +312,7 @@ class SetAccess(Step):
         uid, gid, mode = self.after
         changes = []
         if (uid, gid) != (old_uid, old_gid):
-            changes.append(f"give {self.path} to {uid}:{gid}")
+            changes.append(f"change the owner of {self.path} to {uid}:{gid}")
         if mode != old_mode:
             changes.append(f"set the mode of {self.path} to {mode:04o}")
         return " and ".join(changes)
@@ -340,7 +341,7 @@ class Resume(Step):
     can_be_undone = False
 
     def __str__(self) -> str:
-        return f"resume the process {self.pid}"
+        return f"resume process {self.pid}"
 
     def apply(self, machine: Machine) -> None:
         machine.host.signal(self.pid, signal.SIGCONT)
@@ -402,7 +403,7 @@ class RestartPod(Restart):
     data_dirs: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        return f"let the kubelet restart {self.program}"
+        return f"have the kubelet restart {self.program}"
 
     def require_restartable(self, machine: Machine) -> None:
         self._member(machine).require_restartable()
@@ -421,7 +422,7 @@ class RenewKubeletCertificate(Step):
     can_be_undone = False
 
     def __str__(self) -> str:
-        return "sign a new client certificate for the kubelet, and restart the kubelet"
+        return "sign a new client certificate for the kubelet and restart it"
 
     def apply(self, machine: Machine) -> None:
         kubelet_certificate.renew(HostFiles(machine.host.root), machine.clock.now(), machine.disk)
@@ -436,7 +437,7 @@ class RestartContainer(Restart):
     compose_file: str = ""
 
     def __str__(self) -> str:
-        return f"restart the container {self.name}"
+        return f"restart container {self.name}"
 
     def require_restartable(self, machine: Machine) -> None:
         if not self.compose_file:  # otherwise the new settings decide
@@ -463,7 +464,7 @@ class CopyFromContainer(Step):
     target: Path
 
     def __str__(self) -> str:
-        return f"copy {self.inside} out of the container {self.name} to {self.target}"
+        return f"copy {self.inside} from container {self.name} to {self.target}"
 
     def apply(self, machine: Machine) -> None:
         if not file_status.exists(self.target):
@@ -481,7 +482,7 @@ class SetPeerUrls(Step):
     after: tuple[str, ...]
 
     def __str__(self) -> str:
-        return f"change the peer URL of the member {hex_id(self.member)} from {','.join(self.before)} to {','.join(self.after)}"
+        return f"change the peer URL of member {hex_id(self.member)} from {','.join(self.before)} to {','.join(self.after)}"
 
     def apply(self, machine: Machine) -> None:
         with machine.membership() as membership:
@@ -500,7 +501,7 @@ class RemoveLearner(Step):
     peer_urls: tuple[str, ...]
 
     def __str__(self) -> str:
-        return f"remove the learner {hex_id(self.member)} at {','.join(self.peer_urls)}, which has never started"
+        return f"remove learner {hex_id(self.member)} at {','.join(self.peer_urls)}, which has never started"
 
     def apply(self, machine: Machine) -> None:
         with machine.membership() as membership:
@@ -521,7 +522,7 @@ class Promote(Step):
     can_be_undone = False
 
     def __str__(self) -> str:
-        return f"make the learner {hex_id(self.member)} a voting member"
+        return f"promote learner {hex_id(self.member)} to a voting member"
 
     def apply(self, machine: Machine) -> None:
         with machine.membership(self.url) as membership:
@@ -530,7 +531,9 @@ class Promote(Step):
                     options = replace(machine.cluster, credentials=machine.cluster.credentials.without_login())
                     for health in locate_members([member], options, machine.clock).values():
                         if difference := compare_learner(membership, options.only(health.endpoint)):
-                            raise errors.MembersDisagree(f"the learner lacks data of the cluster: {difference}")
+                            raise errors.MembersDisagree(
+                                f"the learner is missing some of the cluster's data: {difference}"
+                            )
                     membership.promote(member.peer_urls, hex_id(self.member))
 
 
@@ -546,7 +549,8 @@ class EncryptAgain(Step):
 
     def __str__(self) -> str:
         return (
-            "re-encrypt, with their own key, the objects for which the API server would pick the other key of that name"
+            "re-encrypt the objects for which the API server would pick the wrong key of the same name, using their "
+            "original key"
         )
 
     def apply(self, machine: Machine) -> None:
@@ -581,7 +585,7 @@ class Defragment(Step):
     can_be_undone = False
 
     def __str__(self) -> str:
-        return f"defragment {counted(self.members, 'member')}, one at a time, and disarm the NOSPACE alarm"
+        return f"defragment {counted(self.members, 'member')} one at a time and disarm the NOSPACE alarm"
 
     def require_possible(self, machine: Machine) -> None:
         online.require_permission(machine.cluster, online.plan_round(machine.cluster, machine.clock), machine.clock)

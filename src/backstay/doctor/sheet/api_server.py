@@ -20,9 +20,9 @@ def api_server_cells(facts: Facts, own: str) -> list[Cell]:
         return _kubectl(server.kubectl).cells(Row.KUBECTL, own) + _state(server, facts).cells(Row.API_SERVER, own)
     draft = CellDraft()
     if facts.moved_api_manifest is not None:
-        draft.mark(f"the kubelet has no manifest of it; one is at {facts.moved_api_manifest}")
+        draft.mark(f"not in the kubelet's manifests; found at {facts.moved_api_manifest}")
     elif facts.has_own_etcd and facts.server is None:
-        draft.add("none was found")
+        draft.add("not found")
     return draft.cells(Row.API_SERVER, own)
 
 
@@ -33,18 +33,18 @@ def _kubectl(result: KubectlResult | None) -> CellDraft:
     if result.why or result.denial:
         draft.mark(f"{result.address}: {result.why or quoted(result.denial)}")
     else:
-        draft.add(f"answers in {seconds_text(result.seconds)}")
+        draft.add(f"responds in {seconds_text(result.seconds)}")
     return draft
 
 
 def _state(server: ApiServerFacts, facts: Facts) -> CellDraft:
     draft = CellDraft()
     if not server.is_running:
-        draft.mark("does not run")
+        draft.mark("not running")
     elif server.ready is None:
-        draft.mark("no answer at /readyz")
+        draft.mark("/readyz not responding")
     elif server.ready in CLOSED:
-        draft.mark(f"refuses doctor with HTTP status {server.ready}")
+        draft.mark(f"rejects doctor with HTTP status {server.ready}")
     elif server.ready >= HTTPStatus.INTERNAL_SERVER_ERROR:
         draft.mark(describe_answer(server.ready, server.failed_checks))
     else:
@@ -53,7 +53,7 @@ def _state(server: ApiServerFacts, facts: Facts) -> CellDraft:
         assert server.starter is not None
         draft.mark(f"{server.unit or KUBELET} is {server.starter.value}")
     if server.trusts_etcd is False:
-        draft.mark("its --etcd-cafile has not signed etcd's certificate")
+        draft.mark("etcd certificate not signed by --etcd-cafile")
     if server.log is not None:
         draft.mark(quoted(server.log.last_complaint) if server.is_running else server.log.how_ended(quoted))
         draft.add(counted(server.log.restarts, "restart") if server.log.restarts else "")

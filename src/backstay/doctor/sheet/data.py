@@ -40,24 +40,24 @@ def quota_cells(facts: Facts, own: str) -> Iterator[Cell]:
         draft.add(size_text(size) + (f" of {size_text(quota)}" if quota > 0 else ""), is_unusual=0 < quota <= size)
         draft.add(f"revision {status.header.revision}")
         if name == own and saved > status.header.revision and facts.serves:
-            draft.mark(f"the last backup has revision {saved}")
+            draft.mark(f"last backup is at revision {saved}")
         yield from draft.cells(Row.DATABASE, name, is_local=name == own)
 
 
 def _place(facts: Facts) -> CellDraft:
     draft = CellDraft()
     if facts.is_data_unmounted:
-        draft.mark("only inside its container: no volume is mounted")
+        draft.mark("only inside the container (no volume mounted)")
         return draft
     if facts.unmounted is not None:
         draft.mark(f"nothing is mounted at {facts.unmounted}")
     for mount in facts.silent_mounts:
-        draft.mark(f"{mount.place} does not answer")
+        draft.mark(f"{mount.place} is not responding")
     draft.mark(facts.disk_error)
     if facts.removed_file is not None:
-        draft.mark(f"the {facts.removed_file.role} that etcd has open is no longer in its place")
+        draft.mark(f"the {facts.removed_file.role} that etcd has open was moved or deleted")
     if facts.closed:
-        draft.mark(f"etcd's user cannot use {facts.closed[0].path}")
+        draft.mark(f"the etcd user cannot access {facts.closed[0].path}")
     if facts.data_dir is not None and facts.kind is not InstallationKind.STATEFULSET:
         draft.add(str(facts.data_dir))
     for disk in facts.disks:
@@ -69,7 +69,7 @@ def _add_disk(draft: CellDraft, disk: DiskSpace, *, serves: bool) -> None:
     """The sandbox of a unit makes every disk look read-only, so that counts only for an etcd that does not serve."""
     draft.add(f"{size_text(disk.available)} free on {disk.file_system}", is_unusual=disk.available < _LOG_FILE_BYTES)
     if disk.inodes_total and not disk.inodes_available:
-        draft.mark("no free inode")
+        draft.mark("no free inodes")
     if disk.is_read_only and not serves:
         draft.mark(f"{disk.mount_point} is read-only")
 
@@ -83,7 +83,9 @@ def _what_is_left(facts: Facts) -> CellDraft:
     elif isinstance(stored, StoredFacts):
         _add_files(draft, stored)
     for other in known(facts.other_stores):
-        draft.add(f"{other.directory} has revision {other.revision}", is_unusual=other.revision > (facts.revision or 0))
+        draft.add(
+            f"{other.directory} is at revision {other.revision}", is_unusual=other.revision > (facts.revision or 0)
+        )
     times = [last.time for last in facts.last_backups]
     if facts.newest_backup is not None:
         times.append(facts.newest_backup.modified)
@@ -110,7 +112,7 @@ def _without_keys(stored: StoredFacts) -> str:
     """The file can lag behind the write-ahead log, so an empty file alone does not show an empty store."""
     applied = stored.inspection.contents.consistent_index if stored.inspection is not None else None
     later = stored.log.last.index - (applied or 0)
-    return f"no key in its file, but {counted(later, 'later record')} in the WAL" if later > 0 else "no key"
+    return f"no keys in the database, but {counted(later, 'later record')} in the WAL" if later > 0 else "no keys"
 
 
 def _settings(facts: Facts) -> CellDraft:
@@ -120,13 +122,13 @@ def _settings(facts: Facts) -> CellDraft:
     if facts.installation is not None:
         draft.mark(facts.installation.settings_problem)
     if facts.newer_files:
-        draft.add(f"changed since the start: {', '.join(path.name for path in facts.newer_files)}")
+        draft.add(f"changed since startup: {', '.join(path.name for path in facts.newer_files)}")
     elif facts.changed is not None and facts.changed_file is not None:
         name = facts.changed_file if facts.changed_file == facts.data_dir else facts.changed_file.name
         draft.add(f"{name} last changed {moment_text(facts.changed, facts.now)} UTC")
     ends = [(one.not_after, one.path.name) for one in facts.certificates if one.not_after and one.not_after > facts.now]
     for end, name in sorted(ends)[:1]:
-        draft.add(f"{name} expires first, on {day_text(end, facts.now)}")
+        draft.add(f"next to expire: {name} on {day_text(end, facts.now)}")
     return draft
 
 
@@ -135,9 +137,9 @@ def _flaw_of(certificate: CertificateFile, now: datetime) -> str:
     if certificate.problem:
         return "" if certificate.may_need_sudo else f"{name}: {certificate.problem}"
     if certificate.not_after is not None and certificate.not_after <= now:
-        return f"{name} has expired on {day_text(certificate.not_after, now)}"
+        return f"{name} expired on {day_text(certificate.not_after, now)}"
     if certificate.not_before is not None and certificate.not_before > now:
-        return f"{name} is not valid yet"
+        return f"{name} is not yet valid"
     if certificate.key_fits is False:
         return f"{name} does not match its key"
     if certificate.is_issued_by_authority is False:

@@ -44,7 +44,7 @@ def probe_cells(facts: Facts, own: str) -> list[Cell]:
     """The syncs of --probe, for a member whose own are unknown."""
     draft = CellDraft()
     if times := known(facts.sync_seconds):
-        draft.add(f"{seconds_text(mean(times))}, up to {seconds_text(max(times))}, in doctor's own test")
+        draft.add(f"{seconds_text(mean(times))}, up to {seconds_text(max(times))} (measured by doctor)")
     return draft.cells(Row.SYNCS, own)
 
 
@@ -81,7 +81,7 @@ def _bound_text(seconds: float) -> str:
 
 
 def _period_text(period: Period) -> str:
-    return " since its start" if period.is_since_start else " now"
+    return " since startup" if period.is_since_start else " now"
 
 
 def _requests(member: Vitals, period: Period, *, is_slow: bool) -> CellDraft:
@@ -101,7 +101,7 @@ def _requests(member: Vitals, period: Period, *, is_slow: bool) -> CellDraft:
         draft.add(f"{count / max(period.seconds, 1):,.0f} {method}/s{_period_text(period)}")
     load = member.load if period.is_since_start else member.watched_load
     if load is not None:
-        draft.add(f"CPU {100 * load.processor_seconds / max(period.seconds, 1):.0f} %")
+        draft.add(f"CPU {100 * load.processor_seconds / max(period.seconds, 1):.0f}%")
     draft.add(member.pressure if is_slow else "")
     return draft
 
@@ -109,6 +109,8 @@ def _requests(member: Vitals, period: Period, *, is_slow: bool) -> CellDraft:
 def _clients(member: Vitals, *, is_near_limit: bool) -> CellDraft:
     draft = CellDraft()
     if member.reading is not None and member.reading.most_files:
-        draft.add(f"{member.reading.open_files:,} of {member.reading.most_files:,} files", is_unusual=is_near_limit)
+        draft.add(
+            f"{member.reading.open_files:,} of {member.reading.most_files:,} open files", is_unusual=is_near_limit
+        )
     draft.add(member.main_client, is_unusual=is_near_limit)
     return draft

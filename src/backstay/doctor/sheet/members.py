@@ -123,7 +123,7 @@ def _answer(health: EndpointHealth, name: str, facts: Facts) -> CellDraft:
     draft.add(_role(status))
     for member in facts.vitals:
         if member.name == name and member.observation.reads:
-            draft.add(f"reads in {seconds_text(median(member.observation.reads))}", is_unusual=member.reads_slowly)
+            draft.add(f"reads take {seconds_text(median(member.observation.reads))}", is_unusual=member.reads_slowly)
     return draft
 
 
@@ -140,9 +140,9 @@ def _answer_of_peer(peer: Peer) -> CellDraft:
     if isinstance(peer.answer, Unknown):
         draft.add(peer.answer.why, is_unusual=not peer.listens or bool(peer.url))
     elif peer.answer.serves:
-        draft.add(f"serves revision {peer.answer.revision}")
+        draft.add(f"serving revision {peer.answer.revision}")
     else:
-        draft.mark("answers, but does not serve")
+        draft.mark("reachable but not serving")
     return draft
 
 
@@ -151,7 +151,7 @@ def _address(address: str, member_id: int, cluster_id: int, *, are_apart: bool) 
     draft = CellDraft()
     draft.add(address)
     if member_id:
-        draft.add(f"id {hex_id(member_id)[:_SHORT_ID]}")
+        draft.add(f"ID {hex_id(member_id)[:_SHORT_ID]}")
     if cluster_id and are_apart:
         draft.mark(f"cluster {hex_id(cluster_id)[:_SHORT_ID]}")
     return draft
@@ -172,9 +172,9 @@ def _failed_links(facts: Facts) -> CellDraft:
         if answer.members and facts.identity.node_id and facts.identity.node_id not in answer.ids:
             draft.mark(f"{answer.name} lists only {', '.join(sorted(answer.names))}")
     if facts.dropping_rule:
-        draft.mark(f"its firewall drops new connections from the others: {quoted(facts.dropping_rule)}")
+        draft.mark(f"its firewall drops new peer connections: {quoted(facts.dropping_rule)}")
     if facts.unused_peer_port is not None:
-        draft.mark(f"nobody is connected to port {facts.unused_peer_port}")
+        draft.mark(f"no connections to port {facts.unused_peer_port}")
     return draft
 
 
@@ -190,7 +190,7 @@ def _add_connections(draft: CellDraft, member: Vitals, facts: Facts) -> None:
     elif len(connected) < len(others):
         draft.mark(f"connected to {len(connected)} of {len(others)}")
     if member.load is not None and member.load.round_trips:
-        draft.add(seconds_text(member.load.round_trip_seconds / member.load.round_trips) + " since its start")
+        draft.add(seconds_text(member.load.round_trip_seconds / member.load.round_trips) + " since startup")
     _add_lost_connections(draft, member, facts)
     elections = sum(period.gain.elections for period in member.last_hour)
     is_symptom = any(one.sign is Sign.ELECTIONS for one in find_symptoms(facts.vitals))
@@ -207,4 +207,4 @@ def _add_lost_connections(draft: CellDraft, member: Vitals, facts: Facts) -> Non
         telling = [event for event in lost if "became inactive" in event.detail] or lost
         draft.mark(f"{counted(len(lost), 'connection')} lost in the last hour: {quoted(telling[-1].detail)}")
     if member.watched_load is not None and (failed := member.watched_load.failed_messages):
-        draft.add(f"{counted(failed, 'message')} to other members failed now", is_unusual=is_unusual)
+        draft.add(f"{counted(failed, 'message')} to other members just failed", is_unusual=is_unusual)

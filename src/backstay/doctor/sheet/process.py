@@ -65,7 +65,7 @@ def _process(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> Cel
     if facts.kind is InstallationKind.STATEFULSET:  # a Job cannot see the processes of another pod
         return draft
     if not facts.etcd_processes and facts.own_answer is None:
-        draft.mark("none runs")
+        draft.mark("not running")
         draft.mark(_holder_of_port(facts))
     for process in facts.etcd_processes:
         draft.mark(f"pid {process.pid} is suspended" if process.is_stopped else "")
@@ -73,7 +73,7 @@ def _process(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> Cel
     if restarts := _count_restarts(facts, member):
         draft.add(counted(restarts, "restart"), is_unusual=is_restarting or not facts.serves)
     if facts.program_problem and facts.installation is not None:
-        draft.mark(f"{facts.installation.program or 'its program'}: {facts.program_problem}")
+        draft.mark(f"{facts.installation.program or 'binary'}: {facts.program_problem}")
     return draft
 
 
@@ -84,7 +84,7 @@ def _holder_of_port(facts: Facts) -> str:
     names = {process.pid: process.name for process in facts.processes}
     for other in facts.listeners:
         if other.pid is not None and other.pid in names and needs_socket(facts.flags, other.address, other.port):
-            return f"pid {other.pid} ({names[other.pid]}) listens at port {other.port}"
+            return f"pid {other.pid} ({names[other.pid]}) is listening on port {other.port}"
     return ""
 
 
@@ -103,13 +103,13 @@ def _supervisor(facts: Facts, *, is_failing: bool) -> CellDraft:
     if facts.masked_unit is not None and not facts.serves:
         draft.mark(f"{facts.masked_unit.name} is masked")
     if etcd is None:
-        draft.mark("no manifest, unit or container of etcd was found")
+        draft.mark("no etcd manifest, unit or container found")
         return draft
     if etcd.kind is InstallationKind.KUBEADM_FILES:
-        moved = f"; one is at {facts.moved_manifest}" if facts.moved_manifest is not None else ""
-        draft.add(f"the kubelet has no manifest of etcd{moved}", is_unusual=is_failing)
+        moved = f"; found one at {facts.moved_manifest}" if facts.moved_manifest is not None else ""
+        draft.add(f"the kubelet has no etcd manifest{moved}", is_unusual=is_failing)
     if facts.is_pod and not facts.kubelet_runs and facts.server is None:
-        draft.add("the kubelet does not run", is_unusual=is_failing)
+        draft.add("the kubelet is not running", is_unusual=is_failing)
     units = {} if isinstance(facts.units, Unknown) else facts.units
     for unit, state in units.items():
         draft.add(f"{unit} is {state.value}", is_unusual=is_failing and state is not UnitState.ACTIVE)
@@ -131,7 +131,7 @@ def _add_probe(draft: CellDraft, etcd: Installation, *, is_failing: bool) -> Non
         return
     sockets = sorted(listening(etcd.flags), key=lambda socket: (socket[2] != port, socket[0] != "listen-metrics-urls"))
     listens = ", ".join(dict.fromkeys(f"{address}:{own_port}" for _, address, own_port in sockets))
-    draft.add(f"the liveness probe asks {host}:{port}, but etcd listens at {listens}", is_unusual=is_failing)
+    draft.add(f"the liveness probe checks {host}:{port}, but etcd listens on {listens}", is_unusual=is_failing)
 
 
 def _probe_address(etcd: Installation) -> tuple[str, int]:
@@ -183,7 +183,7 @@ def _last_end(facts: Facts, member: Vitals | None, *, is_restarting: bool) -> Ce
             draft.mark(log.how_ended(quoted) if isinstance(log, Log) else "")
     ends = member.events(EventKind.CRASH, EventKind.STOP) if member is not None else []
     for end in ends[-1:]:
-        how = "by a signal" if end.kind is EventKind.STOP else quoted(end.detail) or "without a message"
+        how = "stopped by a signal" if end.kind is EventKind.STOP else quoted(end.detail) or "no message logged"
         draft.add(f"{how}, before {clock_text(end.time)}", is_unusual=is_unusual)
     if facts.last_exit is not None:
         draft.add(str(facts.last_exit), is_unusual=is_unusual)
@@ -199,18 +199,18 @@ def log_draft(log: Log | None, member: Vitals | None) -> CellDraft:
         recent = [one for one in (member.log.fatal, member.log.complaint) if one and member.now - one.last < HOUR]
         for one in recent:
             draft.add(_complaint_text(one))
-        draft.add("" if recent else "no warning in the last hour")
+        draft.add("" if recent else "no warnings in the last hour")
     elif log is not None:
         errors = [message_of(line) for line in log.lines if is_error(line)]
         draft.mark(quoted(errors[-1]) if errors and errors[-1] not in log.how_ended() else "")
         complaint = commonest_complaint(log.dated)
         draft.add(_complaint_text(complaint) if complaint is not None else "")
         if not log.lines and not log.has_served:
-            draft.mark("it is empty")
+            draft.mark("empty")
         elif complaint is None:
-            draft.add("no warning")
+            draft.add("no warnings")
     return draft
 
 
 def _complaint_text(complaint: Complaint) -> str:
-    return f"{counted(complaint.times, 'time')} {quoted(complaint.words)}, last at {clock_text(complaint.last)}"
+    return f"{quoted(complaint.words)} {counted(complaint.times, 'time')}, last at {clock_text(complaint.last)}"

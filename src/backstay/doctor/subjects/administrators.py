@@ -30,18 +30,23 @@ def locked_out(facts: Facts, proof: Finding) -> Advice:
     assert result is not None
     if not result.is_authenticated:
         task = advice(
-            "the API server does not accept the certificate in admin.conf. With kubeadm, `{}` writes a new one",
+            "the API server does not accept the certificate in admin.conf. With kubeadm, run `{}` to issue a new one",
             suggest(ROUTINE, "sudo kubeadm certs renew admin.conf"),
         )
         return Decision(task, suggest(READ_ONLY, "sudo kubeadm certs check-expiration"))
     if result.has_binding is None:
         return Decision(
-            f"with a kubeconfig of the group system:masters, bind the group in {ADMIN_CONF} to its role again"
+            f"using a kubeconfig in the system:masters group, recreate the role binding for the group in {ADMIN_CONF}"
         )
     if result.has_binding:
         look = suggest(READ_ONLY, "sudo kubectl describe clusterrolebinding {} --kubeconfig {}", *_BINDING)
-        return Decision(f"{SUPER_ADMIN_CONF} still works: correct the binding {ADMIN_BINDING}, or its role", look)
-    why = f"the binding {ADMIN_BINDING} is gone. Unless that was intended, the next command brings it back"
+        return Decision(
+            f"{SUPER_ADMIN_CONF} still works; use it to fix the ClusterRoleBinding {ADMIN_BINDING} or its role", look
+        )
+    why = (
+        f"the ClusterRoleBinding {ADMIN_BINDING} has been deleted. Unless that was intentional, restore it with the "
+        "command below"
+    )
     if facts.repositories:
         return suggest(OWN, "sudo backstay kube restore clusterrolebinding/{} --kubeconfig {}", *_BINDING, note=why)
     return suggest(

@@ -39,12 +39,12 @@ _ETCD_CHECK = "etcd"
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\\s*", re.DOTALL)
 _LATE = re.compile("context deadline exceeded|timed out")
 _REPAIR_THE_WAY = (
-    "repair what serves that address, such as haproxy, kube-vip, a load balancer or a name in the DNS; "
-    "if a certificate is refused, renew it. Do not restore a backup"
+    "fix whatever serves that address, such as HAProxy, kube-vip, a load balancer or a DNS record; if a certificate "
+    "is being rejected, renew it. Do not restore a backup"
 )
 _FIND_THE_SERVER = (
-    "run doctor again, because an API server is not ready while etcd stalls. If the answer stays, that address leads to "
-    "another host: run doctor there. Do not restore a backup"
+    "run doctor again, because an API server reports not ready while etcd is stalled. If the result is the same, "
+    "that address points to another host; run doctor there. Do not restore a backup"
 )
 
 
@@ -54,7 +54,7 @@ def readiness(facts: Facts) -> Iterator[Finding]:
     if (server := facts.api_server) is None:
         yield from _missing_manifest(facts)
     elif isinstance(server.settings, Unknown):
-        remedy = advice("correct this manifest of the API server; if only root can read it, run `sudo backstay doctor`")
+        remedy = advice("fix the API server manifest; if only root can read it, run `sudo backstay doctor`")
         yield CHECK_NOT_RUN.at("API server", server.settings.why, remedy=remedy)
     elif not is_working(server.ready) or not server.is_running:
         yield API_SERVER_NOT_READY.at("API server", describe(server))
@@ -64,8 +64,11 @@ def readiness(facts: Facts) -> Iterator[Finding]:
         task = _FIND_THE_SERVER if _kubectl_reaches_a_server(facts) else _REPAIR_THE_WAY
         yield API_SERVER_NOT_READY.at("API server", server.why_kubectl_fails, remedy=task)
     elif server.ready in CLOSED and server.kubectl is None:
-        why = f"it refuses doctor with HTTP status {server.ready}, and no kubeconfig of this host gets an answer"
-        remedy = advice("ask it with your own credentials: `{}`", suggest(READ_ONLY, "kubectl get --raw /readyz"))
+        why = (
+            f"it rejected doctor's request with HTTP status {server.ready}, and none of the kubeconfigs on this host "
+            "got a response"
+        )
+        remedy = advice("query it with your own credentials: `{}`", suggest(READ_ONLY, "kubectl get --raw /readyz"))
         found = CHECK_NOT_RUN.at("whether the API server is ready", why, remedy=remedy)
         yield replace(found, severity=Severity.WARNING)
 
@@ -75,9 +78,9 @@ def _missing_manifest(facts: Facts) -> Iterator[Finding]:
     if facts.discovery is None or not facts.lacks_api_server:
         return
     if facts.moved_api_manifest is not None:
-        evidence = f"a manifest of the API server is at {facts.moved_api_manifest}"
+        evidence = f"found an API server manifest at {facts.moved_api_manifest}"
     elif any(map(facts.discovery.pods_running, CONTROLLERS)):
-        evidence = "the controllers have manifests, but the API server has none that is valid"
+        evidence = "the controller manifests exist, but there is no valid API server manifest"
     else:
         return
     yield API_SERVER_MANIFEST_MISSING.at(str(facts.discovery.manifests / f"{API_SERVER}.yaml"), evidence)
@@ -86,13 +89,13 @@ def _missing_manifest(facts: Facts) -> Iterator[Finding]:
 def describe(server: ApiServerFacts) -> str:
     """What is wrong with an API server that does not work."""
     if not server.is_running:
-        absent = f"the {'unit' if server.unit else 'manifest'} exists, but the API server does not run"
+        absent = f"the {'unit' if server.unit else 'manifest'} exists, but the API server is not running"
         last_words = server.log.last_words if server.log is not None else ""
-        return f"{absent}; it has ended with: {last_words}" if last_words else absent
+        return f"{absent}; last exit: {last_words}" if last_words else absent
     if server.ready is None:
-        return "the API server runs, but does not answer at /readyz"
+        return "the API server is running, but /readyz is not responding"
     if _ETCD_CHECK in server.failed_checks:
-        return "its check of etcd fails at /readyz"
+        return "the etcd check in /readyz is failing"
     return describe_answer(server.ready, server.failed_checks)
 
 
@@ -102,7 +105,7 @@ def is_started_in_vain(facts: Facts) -> bool:
     return facts.serves and server is not None and not is_working(server.ready) and not _is_stopped(facts)
 
 
-@check("api-server-address", "where the API server looks for etcd")
+@check("api-server-address", "the etcd endpoints that the API server uses")
 def address(facts: Facts) -> Iterator[Finding]:
     """Check only addresses of this host, because the ports of other hosts are unknown. A server that is ready has found etcd."""
     etcd, server = facts.installation, facts.api_server
@@ -113,11 +116,11 @@ def address(facts: Facts) -> Iterator[Finding]:
     here = [url for url in server.settings.client_urls if is_at_host_of(url, etcd)]
     for url in (url for url in here if _corrected(url, etcd) != url):
         yield WRONG_ADDRESS.at(
-            str(server.manifest), f"--etcd-servers has {url}, but etcd serves at {_corrected(url, etcd)}"
+            str(server.manifest), f"--etcd-servers contains {url}, but etcd is serving at {_corrected(url, etcd)}"
         )
     if server.trusts_etcd is False and any(url.startswith("https:") for url in here):
         yield WRONG_AUTHORITY.at(
-            str(server.manifest), f"{server.settings.paths['etcd-cafile']} has not signed {etcd.paths['cert-file']}"
+            str(server.manifest), f"{etcd.paths['cert-file']} was not signed by {server.settings.paths['etcd-cafile']}"
         )
 
 
@@ -139,10 +142,13 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     if (choice := service.choose_manifest(API_SERVER, facts)) is not None:
         return choice
     if facts.revision == FIRST_REVISION:
-        task = f"etcd is empty, so an API server would tell the nodes to end their Pods. Restore it before you move {moved} back"
+        task = (
+            "etcd is empty, so starting the API server would cause the nodes to terminate their pods. Restore etcd "
+            f"before moving {moved} back"
+        )
         return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
     copy = WriteFile.of(f"write a copy of {moved}", target, moved.read_text(), 0o600)
-    return Repair("put the API server's manifest back", (copy, RestartPod(API_SERVER, target, is_changed=True)))
+    return Repair("restore the API server manifest", (copy, RestartPod(API_SERVER, target, is_changed=True)))
 
 
 def _is_stopped(facts: Facts) -> bool:
@@ -155,7 +161,7 @@ def _is_stopped(facts: Facts) -> bool:
     "api-server-not-ready",
     API_SERVER_NOT_READY,
     when=_is_stopped,
-    summary=lambda facts: f"The API server does not run, because {_starter(facts)} is stopped",
+    summary=lambda facts: f"The API server is not running because {_starter(facts)} is stopped",
 )
 def stopped(facts: Facts, proof: Finding) -> Advice:
     """Start its unit, or the kubelet."""
@@ -184,7 +190,7 @@ def _correct_flags(facts: Facts, proof: Finding) -> Advice:
         return Decision(proof.remedy, suggest(READ_ONLY, "sudo grep -n etcd {}", server.manifest))
     restart = service.restart_api_server(server, is_changed=True)
     flags = " and ".join(f"--{name}" for name in changes)
-    return Repair(f"correct {flags} of the API server", (*copies, *draft.steps, restart))
+    return Repair(f"fix {flags} in the API server configuration", (*copies, *draft.steps, restart))
 
 
 wrong_address = rule(Link.API_SERVER, "api-server-not-ready", WRONG_ADDRESS, needs=(API_SERVER_NOT_READY,))(
@@ -237,8 +243,8 @@ def _kubectl_reaches_a_server(facts: Facts) -> bool:
 
 def _summary_of_unreached(facts: Facts) -> str:
     if _kubectl_reaches_a_server(facts):
-        return "The API server of this host was ready, but the one that has answered kubectl was not"
-    return "The API server is ready, but kubectl does not reach it"
+        return "The API server on this host was ready, but the one that kubectl reached was not"
+    return "The API server is ready, but kubectl cannot reach it"
 
 
 def _role_of_unreached(facts: Facts, proof: Finding) -> Role:
@@ -272,7 +278,7 @@ def _role_of_unready(facts: Facts, proof: Finding) -> Role:
 
 
 def _summary(facts: Facts) -> str:
-    return f"{'etcd serves' if facts.serves else 'doctor has not checked etcd'}, but the API server is not ready"
+    return f"{'etcd is accepting requests' if facts.serves else 'doctor did not check etcd'}, but the API server is not ready"
 
 
 @rule(
@@ -293,4 +299,6 @@ def not_ready(facts: Facts, proof: Finding) -> Advice:
         look = suggest(READ_ONLY, "sudo tail -n 30 {}", server.log.place)
     else:
         look = service.pod_log(facts, API_SERVER)
-    return Decision("wait a minute if etcd has just started; else correct what the API server reports", look)
+    return Decision(
+        "if etcd has just started, wait a minute; otherwise, fix the problem that the API server reports", look
+    )

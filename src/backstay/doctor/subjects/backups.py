@@ -44,15 +44,17 @@ def _named_files(facts: Facts) -> Iterator[Finding]:
         if bad:
             more = f" and {len(bad) - _MOST_NAMED} more" if len(bad) > _MOST_NAMED else ""
             evidence = f"{len(bad)} of {len(found.files)} files: {', '.join(bad[-_MOST_NAMED:])}{more}"
-            remedy = advice("`{}` says what is wrong with each file", suggest(OWN, "sudo backstay verify {}", folder))
+            remedy = advice(
+                "run `{}` to see what is wrong with each file", suggest(OWN, "sudo backstay verify {}", folder)
+            )
             yield BACKUP_FILES.at(str(folder), evidence, remedy=remedy)
         if locked := sum(file.is_locked for file in found.files):
             yield BACKUPS_LOCKED.at(
-                str(folder), f"{locked} of {len(found.files)} files need a key, and were not opened"
+                str(folder), f"{locked} of {len(found.files)} files were not opened because they require a private key"
             )
 
 
-@check("backups", "age and state of the newest backup")
+@check("backups", "age and integrity of the latest backup")
 def backups(facts: Facts) -> Iterator[Finding]:
     """Repositories are judged by the verdict of `backstay status`. Its errors are warnings here, because etcd is not broken."""
     troubles = [
@@ -73,12 +75,12 @@ def backups(facts: Facts) -> Iterator[Finding]:
         ):
             yield ON_DATA_DISK.at(
                 str(found.directory),
-                f"on the same file system ({found.disk.mount_point}) as etcd's data in {facts.data_dir}",
+                f"on the same file system ({found.disk.mount_point}) as the etcd data in {facts.data_dir}",
             )
         if plain := [file for file in found.files if file.path.suffix == ".db"]:
             yield PLAIN.at(
                 str(found.directory),
-                f"files without encryption: {len(plain)} of {len(found.files)}, for example {plain[0].path.name}",
+                f"{len(plain)} of {len(found.files)} files are unencrypted, for example {plain[0].path.name}",
             )
     own, newest = facts.own_backups, facts.newest_backup
     if not own and not facts.repositories and not facts.last_backups:
@@ -103,35 +105,35 @@ def _without_backup(facts: Facts) -> Finding:
     """Backups belong to the cluster. So a host that has none says what it knows about the other hosts."""
     if facts.hosts_with_setup:
         deploy = suggest(OWN, "backstay deploy systemd --hosts {} --start", ",".join(facts.host_names))
-        evidence = f"it has no backstay.toml and no timer, unlike {enumerated(facts.hosts_with_setup)}"
+        evidence = (
+            f"backstay.toml and the backup timer are missing here, but present on {enumerated(facts.hosts_with_setup)}"
+        )
         return TIMER_MISSING.at("this host", evidence, remedy=advice("run `{}`", deploy))
     files = [file for found in known(facts.backups) for file in found.files]
-    evidence = "no backup in the usual directories"
+    evidence = "no backups found in the standard directories"
     if files:
-        evidence = (
-            f"only backups of other clusters were found, for example {files[0].path} (cluster {files[0].cluster})"
-        )
+        evidence = f"found only backups of other clusters, such as {files[0].path} (cluster {files[0].cluster})"
     others = [peer.name for peer in facts.peers if peer.name]
     if not others or facts.host_names or facts.installation is None:
         return NO_BACKUP.at("this host", evidence)
     ask = suggest(OWN, "backstay doctor --hosts {}", ",".join(sorted({facts.installation.name, *others})))
     remedy = advice(
-        "`{}` shows whether they do, and how this host gets its timer. If they do not, {}",
+        "run `{}` to see whether the other hosts take backups and how to install the timer on this host. If they do not, {}",
         ask,
         advice(NO_BACKUP.remedy),
     )
     return NO_BACKUP.at(
-        "this host", f"{evidence}; whether {enumerated(others)} make backups is unknown here", remedy=remedy
+        "this host",
+        f"{evidence}; this host cannot tell whether backups are taken on {enumerated(others)}",
+        remedy=remedy,
     )
 
 
 def _unheld_suspicion(facts: Facts) -> Iterator[Finding]:
     """Many keys are gone since the last backup, and no backup has held it yet."""
     if isinstance(earlier := facts.earlier, EarlierHistory) and earlier.suspected:
-        if_intended = "remove the hold that the next backup sets"
-        yield suspicion_finding(
-            "etcd", f"since the backup {earlier.source}, {earlier.why}", earlier.suspected, if_intended
-        )
+        if_intended = "remove the hold that the next backup will create"
+        yield suspicion_finding("etcd", f"since backup {earlier.source}, {earlier.why}", earlier.suspected, if_intended)
 
 
 def _age(facts: Facts) -> Iterator[Finding]:
@@ -147,4 +149,4 @@ def _age(facts: Facts) -> Iterator[Finding]:
         if name in times.keys() - dated.keys()
     )
     if newest is not None and (age := facts.now - dated[newest]) > OLD:
-        yield BACKUP_OLD.at(newest, f"the newest backup was saved {age // timedelta(hours=1)} hours ago")
+        yield BACKUP_OLD.at(newest, f"the latest backup was taken {age // timedelta(hours=1)} hours ago")

@@ -70,10 +70,10 @@ DAMAGE = (
 _USUAL_DIRECTORY = "/var/lib/etcd"
 _SNAPSHOTS = f"{REPAIR_SNAPSHOTS}/"
 _MOUNT_PATH = re.compile(r"""mountPath["']?: *["']?([^\s"',}]+)""")
-_STOP_FIRST = "to check the files, stop etcd, then run `sudo backstay doctor` again"
+_STOP_FIRST = "to check the files, stop etcd and run `sudo backstay doctor` again"
 
 
-@check("database", "database and log of a member that does not serve")
+@check("database", "database and WAL of a member that is not accepting requests")
 def database(facts: Facts) -> Iterator[Finding]:
     """One finding for all damage of the database, and the findings about the log."""
     stored = facts.stored
@@ -83,14 +83,14 @@ def database(facts: Facts) -> Iterator[Finding]:
     problem, remedy = stored.problem, advice(errors.FormatInvalid.kind.next_step) if facts.is_of_snapshot else ""
     if isinstance(problem, errors.SourceUnreadable | errors.DirectoryInUse):
         stop = advice(_STOP_FIRST) if isinstance(problem, errors.DirectoryInUse) else ""
-        yield CHECK_NOT_RUN.at("database and log", str(problem), remedy=stop)
+        yield CHECK_NOT_RUN.at("database and WAL", str(problem), remedy=stop)
     elif problem is not None and not isinstance(problem, errors.SourceNotFound):
         evidence = (
             problem.what if problem.where == str(stored.path) else str(problem)
         )  # `snapshot verify` has the details
         yield DATABASE_DAMAGED.at(where, evidence, remedy=remedy)
     if damage := [finding for finding in stored.findings if finding.severity is Severity.ERROR]:
-        more = f"; {len(damage)} problems in all" if len(damage) > 1 else ""
+        more = f"; {len(damage)} problems in total" if len(damage) > 1 else ""
         evidence = f"{damage[0].code}: {damage[0].sentence}{more}"
         yield DATABASE_DAMAGED.at(where, evidence, offset=damage[0].offset, remedy=remedy)
     else:  # warnings about a damaged database only follow from the damage; `snapshot verify` lists them
@@ -102,7 +102,7 @@ def database(facts: Facts) -> Iterator[Finding]:
     yield from (found for found in stored.log_findings if found.code not in usual)
     is_blank = facts.identity.node_id and stored.log.last == NO_LOG.last and stored.revision in (0, FIRST_REVISION)
     if is_blank and facts.installation is not None and not is_guarded(facts.flags) and not facts.serving_peers:
-        yield LOG_EMPTY.at(str(facts.data_dir), "the write-ahead log has no entry")
+        yield LOG_EMPTY.at(str(facts.data_dir), "the WAL contains no entries")
 
 
 def _usual_codes(stored: StoredFacts, facts: Facts) -> set[str]:
@@ -121,16 +121,14 @@ def directories(facts: Facts) -> Iterator[Finding]:
     # A container that does not run has a reason of its own, which comes first.
     if etcd is not None and (facts.etcd_processes or etcd.kind is not InstallationKind.CONTAINER):
         for name in {"data-dir", "wal-dir"}.intersection(etcd.unmounted):
-            origin = f"--{name}={etcd.flags[name]}" if name in etcd.flags else f"the default of --{name}"
-            evidence = f"no directory of the host is mounted at {origin}"
+            origin = f"--{name}={etcd.flags[name]}" if name in etcd.flags else f"the default --{name}"
+            evidence = f"no host directory is mounted at {origin}"
             yield DATA_UNMOUNTED.at(str(etcd.found_in), evidence, remedy=_advice_to_keep_container(facts))
     if (removed := facts.removed_file) is not None:
-        evidence = f"the {removed.role} that etcd has open, {removed.link}, is no longer in its place"
+        evidence = f"the {removed.role} that etcd has open ({removed.link}) is no longer at its original path"
         yield DATA_REMOVED.at(str(facts.data_dir), evidence)
     elif isinstance(entries := facts.uncovered_entries, range) and entries and _needs_raft_snapshot(facts):
-        evidence = (
-            f"the write-ahead log begins with entry {entries.stop}, but no .snap file covers the entries before it"
-        )
+        evidence = f"the WAL starts at entry {entries.stop}, but no .snap file covers the earlier entries"
         yield DATA_REMOVED.at(str(facts.data_dir), evidence)
     if (other := _store_with_the_data(facts)) is not None:
         here = f"is at revision {facts.revision}" if facts.revision else "has no data"
@@ -141,7 +139,7 @@ def directories(facts: Facts) -> Iterator[Finding]:
         )  # a cluster that serves is not broken
     if isinstance(facts.stored, StoredFacts) and facts.stored.other_log is not None:
         yield LOG_ELSEWHERE.at(
-            str(facts.stored.other_log), "this write-ahead log has newer entries than the log that etcd uses"
+            str(facts.stored.other_log), "this WAL contains newer entries than the one that etcd is using"
         )
 
 
@@ -164,10 +162,10 @@ def _advice_to_keep_container(facts: Facts) -> str:
     missing = [other.name for other in voters if not (other.serves and serve_together(own, other))]
     if 2 * (len(voters) - len(missing)) > len(voters) + 1:
         return ""
-    first = f"Check {', '.join(missing)}, and replace each member that has lost its data" if missing else "Add a member"
+    first = f"Check {', '.join(missing)} and replace any member that has lost its data" if missing else "Add a member"
     return advice(
-        "do not restart or replace this container yet: the other members may have no quorum without it. Run "
-        "`sudo backstay snapshot save FILE`. {}; give every new member a volume. Correct this container last",
+        "do not restart or replace this container yet, because the other members may not have quorum without it. Run "
+        "`sudo backstay snapshot save FILE`. {}; give every new member a volume. Fix this container last",
         first,
     )
 
@@ -232,11 +230,13 @@ def _is_restored(facts: Facts) -> bool:
     DISK_FULL,
     needs=(DATABASE_DAMAGED,),
     explains=DAMAGE,
-    summary=lambda facts: "The disk under etcd's data is full, and the database is damaged",
+    summary=lambda facts: "The etcd data disk is full and the database is corrupt",
 )
 def full_and_damaged(facts: Facts, proof: Finding) -> Advice:
     """Free space comes first, because a recovery needs it."""
-    task = "free space on this disk, but keep etcd's data directory; then run doctor again for the next step"
+    task = (
+        "free up space on this disk without touching the etcd data directory, then run doctor again for the next step"
+    )
     return Decision(task, disk.largest_directories(facts))
 
 
@@ -245,7 +245,7 @@ def full_and_damaged(facts: Facts, proof: Finding) -> Advice:
     "database-damaged",
     *DAMAGE,
     summary=lambda facts: (
-        "The snapshot is damaged" if facts.is_of_snapshot else "The data of this member is damaged or missing"
+        "The snapshot is corrupt" if facts.is_of_snapshot else "This member's data is corrupt or missing"
     ),
 )
 def damaged(facts: Facts, proof: Finding) -> Advice:
@@ -258,7 +258,9 @@ def damaged(facts: Facts, proof: Finding) -> Advice:
     "database-behind",
     DATABASE_BEHIND_SNAPSHOT,
     explains=DAMAGE,
-    summary=lambda facts: "etcd panics at each start, because its database is older than its log, as after a power cut",
+    summary=lambda facts: (
+        "etcd panics on every start because its database is older than its WAL, which can happen after a power failure"
+    ),
 )
 def behind(facts: Facts, proof: Finding) -> Advice:
     """The log may still have all that the database lacks."""
@@ -270,7 +272,7 @@ def proxy_beside_member(facts: Facts, proof: Finding) -> Advice:
     """Move the leftovers of etcd 2 to a name that etcd ignores. The data directory may be a file system of its own."""
     assert facts.data_dir is not None
     move = Move.aside(facts.data_dir / "proxy", facts.data_dir / "proxy.before-repair")
-    return service.repair(facts, proof, "move the leftovers of etcd 2 aside", move)
+    return service.repair(facts, proof, "move the leftover etcd v2 files aside", move)
 
 
 @rule(Link.MEMBER, "database-damaged", LOG_EMPTY)
@@ -280,7 +282,7 @@ def log_empty(facts: Facts, proof: Finding) -> Advice:
         return recovery.restore(facts)
     left = filter(None, (facts.data_dir / "member", facts.installation.wal_dir))
     moves = (Move.aside(path, Path(f"{path}.before-repair")) for path in left)
-    return service.repair(facts, proof, "move aside what the interrupted first start has left", *moves)
+    return service.repair(facts, proof, "move aside the files left by the interrupted first start", *moves)
 
 
 @rule(Link.PROCESS, "wrong-directory", LOG_ELSEWHERE, explains=DAMAGE)
@@ -296,7 +298,7 @@ def log_elsewhere(facts: Facts, proof: Finding) -> Advice:
             and draft.etcd.wal_dir == log
         )
 
-    return service.repair(facts, proof, f"use the write-ahead log in {log}", edit=edit)
+    return service.repair(facts, proof, f"use the WAL in {log}", edit=edit)
 
 
 @rule(
@@ -335,7 +337,7 @@ def data_unmounted(facts: Facts, proof: Finding) -> Advice:
     """Save the data while it exists. Any change of the settings would replace the container."""
     meant = _unmounted_store(facts)
     if meant is not None and not facts.peers and (facts.is_empty is True or not facts.etcd_processes):
-        title = f"mount {meant.directory}, which --data-dir names"
+        title = f"mount {meant.directory}, the directory specified by --data-dir"
         advice = service.repair(
             facts, proof, title, edit=lambda draft: _mount(meant.directory, draft), keys_from=meant.directory
         )
@@ -343,7 +345,7 @@ def data_unmounted(facts: Facts, proof: Finding) -> Advice:
     if facts.serves and facts.newest_backup is None:
         create = suggest(ROUTINE, "sudo mkdir -p {}", _SNAPSHOTS)
         return suggest(
-            OWN, "{} && sudo backstay snapshot save {}", create, _SNAPSHOTS, note="do this before the container ends"
+            OWN, "{} && sudo backstay snapshot save {}", create, _SNAPSHOTS, note="do this before the container exits"
         )
     return service.by_hand(facts, proof)
 
@@ -373,7 +375,11 @@ def rescue(facts: Facts) -> Repair | None:
     target = HostFiles(facts.root).path(f"/var/lib/{etcd.container}-data")
     inside = str(Path("/", etcd.flags.get("data-dir") or f"{etcd.name}.etcd"))
     copy = CopyFromContainer(etcd.container, inside, target)
-    return None if file_status.exists(target) else Repair("copy etcd's only data out of its container", (copy,))
+    return (
+        None
+        if file_status.exists(target)
+        else Repair("copy the etcd data out of the container, which holds the only copy", (copy,))
+    )
 
 
 def _mount(directory: Path, draft: Draft) -> bool:

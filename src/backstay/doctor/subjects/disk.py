@@ -63,23 +63,25 @@ _DENIED = re.compile(r"(/[^\s:\"]+): permission denied")
 _KERNEL_ERRORS = suggest(READ_ONLY, "sudo dmesg -T | grep -i -e error -e corrupt -e read-only | tail -20")
 
 
-@check("mounts", "file systems that do not answer, or are not mounted")
+@check("mounts", "unresponsive or unmounted file systems")
 def mounts(facts: Facts) -> Iterator[Finding]:
     """One finding for each mount."""
     for mount in facts.silent_mounts:
         kind = MOUNT_BLOCKS if facts.blocked is not None else MOUNT_SILENT
-        yield kind.at(str(mount.place), f"{mount.source} ({mount.kind}) does not answer within {ANSWER_SECONDS:.0f} s")
+        yield kind.at(str(mount.place), f"{mount.source} ({mount.kind}) did not respond within {ANSWER_SECONDS:.0f} s")
     if facts.blocked is not None and not facts.silent_mounts:
         yield CHECKS_UNFINISHED.at(facts.blocked.what, facts.blocked.why)
     if facts.unmounted is not None:
-        yield DISK_UNMOUNTED.at(str(facts.unmounted), "this host mounts a disk here at boot, but none is mounted now")
+        yield DISK_UNMOUNTED.at(
+            str(facts.unmounted), "a disk is configured to be mounted here at boot, but is not currently mounted"
+        )
     if facts.is_log_mounted and facts.has_no_data:
-        yield LOG_DIRECTORY_MOUNTED.at(facts.flags.get("wal-dir", ""), "a disk is mounted here")
+        yield LOG_DIRECTORY_MOUNTED.at(facts.flags.get("wal-dir", ""), "this directory is a mount point")
     if facts.is_system_disk:
-        yield OTHER_DISK.at(str(facts.data_dir), "it contains bin, etc and usr")
+        yield OTHER_DISK.at(str(facts.data_dir), "it contains bin, etc and usr directories")
 
 
-@check("space", "space and inodes of the data and backup disks")
+@check("space", "free space and inodes on the data and backup disks")
 def space(facts: Facts) -> Iterator[Finding]:
     """Check every disk that etcd or its backups use."""
     if facts.disk_error:
@@ -89,20 +91,23 @@ def space(facts: Facts) -> Iterator[Finding]:
         if disk.is_read_only:
             yield DISK_READ_ONLY.at(subject, f"{disk.mount_point} ({disk.file_system}) is read-only")
         if (trend := _forecast(disk, facts)) or disk.available < _low_bytes(disk, facts):
-            left = f"{size_text(disk.available)} of {size_text(disk.total)} left on {disk.mount_point}"
+            left = f"{size_text(disk.available)} of {size_text(disk.total)} free on {disk.mount_point}"
             if disk.eviction_limit and disk.available >= FULL_BYTES:
                 left += f"; the kubelet evicts pods below {size_text(disk.eviction_limit)}"
                 if (needed := _backup_bytes(facts)) > EVICTION_MARGIN_SHARE * disk.total:
-                    left += f", and a backup may take {size_text(needed)} for a while"
+                    left += f", and a backup may temporarily use {size_text(needed)}"
             yield (DISK_FULL if disk.available < FULL_BYTES else DISK_LOW).at(
                 subject, "; ".join(filter(None, (left, trend)))
             )
         if disk.inodes_total and disk.inodes_available < max(FEWEST_INODES, INODES_LOW_SHARE * disk.inodes_total):
-            left = f"{disk.inodes_available} of {disk.inodes_total} inodes left on {disk.mount_point}"
+            left = f"{disk.inodes_available} of {disk.inodes_total} inodes free on {disk.mount_point}"
             yield (INODES_GONE if disk.inodes_available < FEWEST_INODES else INODES_LOW).at(subject, left)
     for backups in known(facts.backups):
         if backups.files and backups.disk is not None and backups.disk.available < 2 * backups.files[0].size:
-            left = f"{size_text(backups.disk.available)} left on the disk; the newest backup has {size_text(backups.files[0].size)}"
+            left = (
+                f"{size_text(backups.disk.available)} free on the disk; the latest backup is "
+                f"{size_text(backups.files[0].size)}"
+            )
             yield BACKUP_DISK_LOW.at(f"backups in {backups.directory}", left)
 
 
@@ -111,11 +116,11 @@ def sync_latency(facts: Facts) -> Iterator[Finding]:
     """Judge the 99th percentile of the measurements."""
     seconds = known(facts.sync_seconds)
     if seconds and (slow := seconds[int(len(seconds) * 0.99)]) >= SLOW_SYNC_SECONDS:
-        evidence = f"99 % of {len(seconds)} test writes were on the disk within {slow * 1000:.1f} ms"
+        evidence = f"99th-percentile fsync latency was {slow * 1000:.1f} ms over {len(seconds)} test writes"
         yield (SYNC_CRITICAL if slow >= CRITICAL_SYNC_SECONDS else SYNC_SLOW).at("data disk", evidence)
 
 
-@check("permissions", "modes of data and keys")
+@check("permissions", "permissions of the data and private keys")
 def permissions(facts: Facts) -> Iterator[Finding]:
     """Report every path whose mode lets other users in. If something else keeps them out, that is a note."""
     for private in facts.private_paths:
@@ -124,19 +129,21 @@ def permissions(facts: Facts) -> Iterator[Finding]:
             found = MODE_TOO_OPEN.at(f"{private.what} {private.path}", evidence)
             if private.is_shielded:
                 found = replace(
-                    found, severity=Severity.NOTE, evidence=f"{evidence}; no other user can reach the content now"
+                    found,
+                    severity=Severity.NOTE,
+                    evidence=f"{evidence}; other users cannot currently access the contents",
                 )
             yield found
 
 
-@check("owners", "files that etcd's user cannot open")
+@check("owners", "files that the etcd user cannot open")
 def owners(facts: Facts) -> Iterator[Finding]:
     """One finding for all such files."""
     if facts.closed and facts.installation is not None:
         first, more = facts.closed[0], len(facts.closed) - 1
-        evidence = f"the owner is {first.uid or 'root'}, but etcd runs as {facts.installation.user}"
+        evidence = f"owned by {first.uid or 'root'}, but etcd runs as {facts.installation.user}"
         yield CLOSED_TO_ETCD.at(
-            str(first.path), evidence + (f"; the same for {counted(more, 'other file')}" if more else "")
+            str(first.path), evidence + (f"; this also affects {counted(more, 'other file')}" if more else "")
         )
 
 
@@ -152,7 +159,7 @@ def close_modes(facts: Facts) -> Repair:
     """Give only the owner access to the data and the keys."""
     too_open = (private for private in facts.private_paths if private.mode & 0o077)
     steps = tuple(SetAccess.mode(private.path, private.mode, private.mode & 0o700) for private in too_open)
-    return Repair("make the data and the keys unreadable for other users", steps, is_safe=True)
+    return Repair("restrict access to the data and private keys to their owner", steps, is_safe=True)
 
 
 def largest_directories(facts: Facts) -> Command:
@@ -226,7 +233,7 @@ def log_directory_mounted(facts: Facts, proof: Finding) -> Advice:
     if not facts.has_no_data or "wal-dir" not in facts.flags:  # an existing log would be left behind
         return service.by_hand(facts, proof)
     inside = f"{facts.flags['wal-dir'].rstrip('/')}/wal"
-    return service.repair(facts, proof, f"keep the write-ahead log in {inside}", settings={"wal-dir": inside})
+    return service.repair(facts, proof, f"store the WAL in {inside}", settings={"wal-dir": inside})
 
 
 @rule(Link.PROCESS, "settings-wrong", WRITE_FORBIDDEN)
@@ -238,7 +245,7 @@ def write_forbidden(facts: Facts, proof: Finding) -> Advice:
     is_home = facts.forbids_writing.startswith("ProtectHome") and inside.startswith(("/home/", "/root/"))
     line = "ProtectHome=no" if is_home else f"ReadWritePaths={inside}"
     return service.repair(
-        facts, proof, "let etcd write to its data", edit=lambda draft: draft.add_drop_in("writing", line)
+        facts, proof, "allow etcd to write to its data directory", edit=lambda draft: draft.add_drop_in("writing", line)
     )
 
 
@@ -253,7 +260,10 @@ def closed_to_etcd(facts: Facts, proof: Finding) -> Advice:
         path = denied[1].removesuffix(".touch") if denied else facts.data_dir or "/"
         return Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -ldZ {}", path))
     return service.repair(
-        facts, proof, "give etcd's files to its user", *(_opened(closed, *ids) for closed in facts.closed)
+        facts,
+        proof,
+        "make the user that runs etcd the owner of its files",
+        *(_opened(closed, *ids) for closed in facts.closed),
     )
 
 

@@ -22,7 +22,7 @@ from backstay.text.plural import counted, enumerated
 _MOST_NAMED = 4
 
 
-@check("encryption", "whether the API server has the keys for etcd's encrypted values")
+@check("encryption", "whether the API server has the keys to decrypt the values in etcd")
 def keys(facts: Facts) -> Iterator[Finding]:
     """Report the values that the API server cannot decrypt with its current configuration."""
     if isinstance(lost := facts.lost_keys, LostKeys):
@@ -32,20 +32,20 @@ def keys(facts: Facts) -> Iterator[Finding]:
 def _evidence(lost: LostKeys) -> str:
     if lost.shadowed:
         return (
-            f"two aescbc keys have the same name, so the API server fails to decrypt {counted(lost.shadowed, 'object')}"
+            f"two aescbc keys have the same name, so the API server cannot decrypt {counted(lost.shadowed, 'object')}"
         )
     if not lost.unreadable:
         return "the file is missing or empty"
     first = lost.unreadable[0]
     if not lost.path:
-        reason = "it is started without --encryption-provider-config"
+        reason = "the API server is started without --encryption-provider-config"
     elif lost.is_file_missing:
         reason = "the file is missing or empty"
     elif first.outcome is Outcome.KEY_WRONG:
-        reason = f"the {first.provider} key `{first.key_name}` was replaced by another key of the same name"
+        reason = f"the {first.provider} key `{first.key_name}` was replaced by a different key with the same name"
     else:
         reason = f"the file does not contain the {first.provider} key `{first.key_name}`"
-    return f"{_count(lost.unreadable)} cannot be decrypted, because {reason}"
+    return f"{_count(lost.unreadable)} cannot be decrypted because {reason}"
 
 
 def _count(groups: Sequence[ValueGroup]) -> str:
@@ -57,16 +57,16 @@ def _summary(facts: Facts) -> str:
     lost = facts.lost_keys
     assert isinstance(lost, LostKeys)
     if lost.shadowed:
-        return "The API server uses the wrong encryption key for some objects"
-    summary = "An encryption key of the API server is missing or was overwritten"
+        return "The API server is using the wrong encryption key for some objects"
+    summary = "An API server encryption key is missing or was overwritten"
     if lost.backup is None:
-        return f"{summary}, and no configured repository has a backup with it"
+        return f"{summary}, and none of the configured repositories has a backup that contains it"
     if isinstance(lost.backup, Unknown):
         return summary
     if lost.backup.files is None:
         return f"{summary}. The last readable backup is {lost.backup}"
     exception = f", except for {_count(lost.still_unreadable)}" if lost.still_unreadable else ""
-    return f"{summary}. The backup {lost.backup} contains the key{exception}"
+    return f"{summary}. Backup {lost.backup} contains the key{exception}"
 
 
 @rule(
@@ -84,7 +84,9 @@ def key_missing(facts: Facts, proof: Finding) -> Advice:
     file = HostFiles(facts.root).path(lost.path)
     encrypt_again = [EncryptAgain(file, lost.etcd_prefix)] if lost.has_same_names else []
     if lost.shadowed:
-        return Repair("make the objects readable that the API server decrypts with the wrong key", (*encrypt_again,))
+        return Repair(
+            "re-encrypt the objects that the API server tries to decrypt with the wrong key", (*encrypt_again,)
+        )
     if lost.backup is None:
         return Decision(proof.remedy)
     if isinstance(lost.backup, Unknown):
@@ -95,17 +97,21 @@ def key_missing(facts: Facts, proof: Finding) -> Advice:
         return fix_with_identity(KEY_MISSING.code)
     if lost.still_unreadable:
         return _find_other_key(lost.backup, lost.still_unreadable)
-    what = "restore the saved keys" if lost.is_file_missing else "add the saved key, keeping the current keys,"
+    what = (
+        "restore the encryption keys from the backup"
+        if lost.is_file_missing
+        else "add the key from the backup alongside the current keys"
+    )
     write = RestoreFile.of(what, file.resolve(), lost.text, 0o600)
     steps: tuple[Step, ...] = (write, service.restart_api_server(facts.api_server), *encrypt_again)
-    return Repair(f"restore the encryption key from the backup {lost.backup}", steps)
+    return Repair(f"restore the encryption key from backup {lost.backup}", steps)
 
 
 def _restore_flag(backup: SavedBackup) -> Decision:
     """The flag may need a volume too, and the saved manifest may belong to an older release, so an operator merges them."""
     task = (
-        "copy --encryption-provider-config and its volume from the saved manifest or unit of the API server to the current one, "
-        "and run doctor again. The next command writes the saved files to a new directory"
+        "copy --encryption-provider-config and its volume from the backed-up API server manifest or unit to the "
+        "current one, then run doctor again. The command below extracts the backed-up files to a new directory"
     )
     return Decision(task, _fetch_files(backup))
 
@@ -116,9 +122,10 @@ def _find_other_key(backup: SavedBackup, groups: Sequence[ValueGroup]) -> Decisi
     if len(etcd_keys) > _MOST_NAMED:
         etcd_keys[_MOST_NAMED - 1 :] = [counted(len(etcd_keys) - _MOST_NAMED + 1, "other object")]
     task = (
-        f"do not restart the API server, because it may hold the only copy of the key for {enumerated(etcd_keys)}. "
-        "Copy that key from another control-plane host, or export these objects with kubectl and add their etcd keys to "
-        "`given_up` in backstay.toml. Then run doctor again. The next command writes the saved files to a new directory"
+        "do not restart the API server, because it may hold the only copy of the encryption key for "
+        f"{enumerated(etcd_keys)}. Copy that key from another control-plane host, or export these objects with "
+        "kubectl and add their etcd keys to `given_up` in backstay.toml. Then run doctor again. The command below "
+        "extracts the backed-up files to a new directory"
     )
     return Decision(task, _fetch_files(backup))
 

@@ -30,7 +30,7 @@ from backstay.host.discovery import InstallationKind, docker, microk8s
 from backstay.text.values import hex_id
 
 
-@check("installation", "the installation, and an unfinished recovery or repair")
+@check("installation", "the installation and any unfinished recovery or repair")
 def installation(facts: Facts) -> Iterator[Finding]:
     """Report what the search for an etcd has found."""
     found, server = facts.discovery, facts.server
@@ -41,34 +41,34 @@ def installation(facts: Facts) -> Iterator[Finding]:
         yield REPAIR_OPEN.at("this host", facts.open_repair)
     if facts.open_recovery:
         go_on = suggest(OWN, "backstay recover {}", Command(facts.open_recovery))
-        yield RECOVERY_OPEN.at("this host", f"`{go_on}` finishes the recovery")
+        yield RECOVERY_OPEN.at("this host", f"run `{go_on}` to finish the recovery")
     if facts.is_pki_half_changed:
         yield replace(
-            PKI_NOT_RESTORED.at("this host", "the change of its keys was interrupted"), severity=Severity.ERROR
+            PKI_NOT_RESTORED.at("this host", "replacing the PKI keys was interrupted"), severity=Severity.ERROR
         )
     elif facts.lacks_saved_pki:
-        yield PKI_NOT_RESTORED.at("this host", "it does not have the CA and the key for tokens of the backup")
+        yield PKI_NOT_RESTORED.at("this host", "it is not using the CA and service account signing key from the backup")
     if facts.unreadable and not facts.serves:
-        yield PERMISSION_MISSING.at("this host", f"no permission to read {', '.join(map(str, facts.unreadable))}")
+        yield PERMISSION_MISSING.at(
+            "this host", f"permission denied when reading {', '.join(map(str, facts.unreadable))}"
+        )
     if server is not None and not server.has_etcd:
         where = f" ({server.database})" if server.database is not None else ""
         yield NO_ETCD_HERE.at(server.program, f"this server stores its objects in {server.datastore}{where}")
     if len(here := [etcd for etcd in found.found if etcd.data_dir is not None]) > 1 and not found.is_selected:
-        yield SEVERAL_INSTALLATIONS.at(
-            "this host", "; ".join(f"{etcd} with its data in {etcd.data_dir}" for etcd in here)
-        )
+        yield SEVERAL_INSTALLATIONS.at("this host", "; ".join(f"{etcd} with data in {etcd.data_dir}" for etcd in here))
     yield from _why_no_etcd(facts)
 
 
-@check("masks", "a masked unit of etcd")
+@check("masks", "whether the etcd unit is masked")
 def masks(facts: Facts) -> Iterator[Finding]:
     """A finding only if this host has data of etcd, and nothing else that starts etcd."""
     has_starter = facts.kind not in (None, InstallationKind.SETTINGS_FILE) or facts.etcd_processes or facts.server_runs
     if facts.masked_unit is not None and (known(facts.other_stores) or facts.revision) and not has_starter:
-        yield UNIT_MASKED.at(facts.masked_unit.name, "the unit is a link to /dev/null")
+        yield UNIT_MASKED.at(facts.masked_unit.name, "the unit is a symlink to /dev/null")
 
 
-@check("probes", "what doctor could not find out")
+@check("probes", "anything that doctor could not determine")
 def probes(facts: Facts) -> Iterator[Finding]:
     """These are warnings, because the exit status 0 means that doctor has looked at everything."""
     for unknown in facts.unknowns:
@@ -84,15 +84,13 @@ def _why_no_etcd(facts: Facts) -> Iterator[Finding]:
     units = [finding for finding in found.findings if finding.subject.endswith(".service")]
     if server is not None:
         if not facts.server_runs and (found.chosen is None or not server.has_etcd):
-            yield SERVER_NOT_RUNNING.at(server.program, f"no process runs; the systemd unit is {server.unit}")
+            yield SERVER_NOT_RUNNING.at(server.program, f"no process is running; the systemd unit is {server.unit}")
     elif (managers := found.pods_running("etcd-manager")) and not facts.etcd_processes:
-        yield MANAGER_WAITS.at(str(managers[0].path), "etcd does not run")
+        yield MANAGER_WAITS.at(str(managers[0].path), "etcd is not running")
     elif units and has_no_starter and not facts.unreadable:
         yield UNIT_UNREADABLE.at(units[0].subject, units[0].evidence)
     elif stores and facts.data_dir is None and is_silent and not _uses_other_hosts(facts):
-        yield NOTHING_STARTS_ETCD.at(
-            str(stores[0].directory), f"the data of an etcd is here, at revision {stores[0].revision}"
-        )
+        yield NOTHING_STARTS_ETCD.at(str(stores[0].directory), f"contains etcd data at revision {stores[0].revision}")
     elif found.has_dqlite and facts.live is None:
         yield NO_INSTALLATION.at("MicroK8s", microk8s.WHY, remedy=microk8s.NEXT_STEP)
     elif found.cluster_node and facts.live is None:
@@ -100,7 +98,7 @@ def _why_no_etcd(facts: Facts) -> Iterator[Finding]:
         yield NO_INSTALLATION.at("this host", why, remedy=next_step)
     elif found.chosen is None and facts.live is None:
         yield NO_INSTALLATION.at(
-            "this host", "no manifest, unit or data of etcd was found, and nothing answers on port 2379"
+            "this host", "no etcd manifest, unit or data was found, and there is no response on port 2379"
         )
 
 
@@ -112,7 +110,7 @@ def _uses_other_hosts(facts: Facts) -> bool:
 @rule(Link.HOST, "repair-open", REPAIR_OPEN, role=Role.URGENT)
 def repair_open(facts: Facts, proof: Finding) -> Advice:
     """Finish the repair."""
-    return suggest(OWN, "sudo backstay doctor --fix --cause repair-open", note="--undo takes it back instead")
+    return suggest(OWN, "sudo backstay doctor --fix --cause repair-open", note="use --undo to undo it instead")
 
 
 def _role_of_pki(facts: Facts, proof: Finding) -> Role:
@@ -133,7 +131,7 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
     """Finish the recovery. A host that stands by waits for a decision about the whole cluster."""
     if facts.open_recovery == "--stand-by":
         return suggest(
-            OWN, "sudo backstay recover --stand-by", note="the join has failed for good; this command ends it"
+            OWN, "sudo backstay recover --stand-by", note="the join has failed permanently; this command aborts it"
         )
     if "--join" not in facts.open_recovery:
         return suggest(OWN, "sudo backstay recover {}", Command(facts.open_recovery))
@@ -146,8 +144,8 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
         return recovery.restore(facts)
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))
     task = advice(
-        "this host stands by: run the --join command from the report of the first recovered host; if no other host is left, "
-        "run `{}`; `sudo backstay recover --rollback` starts etcd as it was",
+        "this host is on standby. Run the --join command from the first recovered host's report or, if no other "
+        "hosts remain, run `{}`. To start etcd again as it was, run `sudo backstay recover --rollback`",
         alone,
     )
     return Decision(task, suggest(OWN, "sudo backstay recover --look"))
@@ -158,7 +156,7 @@ def masked(facts: Facts, proof: Finding) -> Advice:
     """systemd ignores a link whose name is not that of a unit."""
     assert facts.masked_unit is not None
     move = Move.aside(facts.masked_unit, facts.masked_unit.with_name(f".{facts.masked_unit.name}.mask"))
-    return Repair("remove the mask of etcd's unit", (move, RestartUnit(facts.masked_unit.name)))
+    return Repair("unmask the etcd unit", (move, RestartUnit(facts.masked_unit.name)))
 
 
 @rule(Link.PROCESS, "no-installation", NO_INSTALLATION)

@@ -47,9 +47,13 @@ def manifests(facts: Facts) -> Iterator[Finding]:
     if (found := facts.discovery) is None:
         return
     for copy in found.copies():
-        yield MANIFEST_COPY.at(str(copy.path), f"the kubelet also runs this file, as the pod {copy.name}")
+        yield MANIFEST_COPY.at(str(copy.path), f"the kubelet also runs this file as pod {copy.name}")
     if facts.kind is InstallationKind.KUBEADM_FILES and not facts.unreadable and not facts.serves:
-        moved = f"a manifest of etcd is at {facts.moved_manifest}" if facts.moved_manifest else "no other one was found"
+        moved = (
+            f"found an etcd manifest at {facts.moved_manifest}"
+            if facts.moved_manifest
+            else "no other etcd manifest was found"
+        )
         if (unread := found.unread_manifest) is not None:
             yield MANIFEST_MISSING.at(unread.subject, f"{unread.evidence}; {moved}")
         else:
@@ -61,7 +65,7 @@ def runtime_findings(facts: Facts) -> Iterator[Finding]:
     if isinstance(state := facts.images, ImageState):
         for image in state.missing:
             yield IMAGE_MISSING.at(
-                str(image), f"{state.runtime or 'the runtime'} does not have it; needed by {', '.join(image.needed_by)}"
+                str(image), f"not present in {state.runtime or 'the runtime'}; required by {', '.join(image.needed_by)}"
             )
         if state.answers is False and not facts.serves:
             yield KUBELET_FAILS.at("the container runtime", f"{state.endpoint}: connect: {state.why}")
@@ -74,7 +78,7 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     unread, target = facts.discovery.unread_manifest, facts.discovery.manifests / "etcd.yaml"
     if unread is not None and unread.evidence != EMPTY:
         return Decision(
-            "correct the error in the manifest; then the kubelet starts etcd",
+            "fix the error in the manifest; the kubelet will then start etcd",
             suggest(READ_ONLY, "sudo cat -nT {}", unread.subject),
         )
     if (choice := service.choose_manifest(ETCD, facts)) is not None:
@@ -83,7 +87,7 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
         if isinstance(facts.stored, Unknown):
             return facts.stored
         if facts.revision or facts.identity.node_id:
-            return _WRITE_MANIFEST.with_note("this writes the manifest, and leaves the data")
+            return _WRITE_MANIFEST.with_note("this regenerates the manifest without modifying the data")
         return _without_manifest_and_data(facts)
 
     def read(files: HostFiles) -> Installation:
@@ -93,14 +97,14 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     has_data = draft.etcd.data_dir is not None and os.path.isdir(draft.etcd.data_dir / "member")
     if draft.etcd.data_dir != facts.data_dir and facts.revision:
         return Decision(
-            f"the moved manifest does not use {facts.data_dir}: decide which is right",
+            f"the moved manifest does not use {facts.data_dir}; decide which data directory is correct",
             suggest(READ_ONLY, "sudo cat {}", moved),
         )
     if not has_data and not draft.change({STATE: EXISTING}):
         return recovery.restore(facts)
     text = draft.steps[0].after if draft.steps else text_of(moved) or ""
     return Repair(
-        "put etcd's manifest back",
+        "restore the etcd manifest",
         (
             WriteFile.of(f"write a copy of {moved}", target, text, 0o600),
             RestartPod(ETCD, target, is_changed=True, data_dirs=data_directories_of(draft.etcd)),
@@ -111,15 +115,15 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
 def _without_manifest_and_data(facts: Facts) -> Decision:
     """`kubeadm join` may have stopped before its phase for etcd. A manifest from `kubeadm init` would create a second cluster."""
     join = advice(
-        "let kubeadm finish the join of this host: `{}` (if kubeadm lacks that phase: `{}`)",
+        "finish joining this host with `{}` (or, if your kubeadm does not have that phase, `{}`)",
         suggest(ROUTINE, "sudo kubeadm join phase etcd-join --control-plane"),
         suggest(ROUTINE, "sudo kubeadm join phase control-plane-join etcd --control-plane"),
     )
     if facts.serving_peers:
-        return Decision(advice("the other members have all data, so {}", join))
+        return Decision(advice("the other members have all the data, so {}", join))
     task = advice(
-        "if the cluster has other control planes, {}. Only if this is the only one, run `{}`, and then doctor again. The "
-        "kubelet must stay stopped until then, or etcd creates an empty cluster",
+        "if the cluster has other control-plane hosts, {}. Only if this is the sole control-plane host, run `{}` and "
+        "then rerun doctor. Keep the kubelet stopped until then, or etcd will create an empty cluster",
         join,
         suggest(ROUTINE, "sudo systemctl stop kubelet && {}", _WRITE_MANIFEST),
     )
@@ -134,7 +138,7 @@ def _guard_of_lost_data(facts: Facts) -> Advice | None:
 def _move_copies(facts: Facts, proof: Finding) -> Advice:
     assert facts.discovery is not None
     moves = tuple(Move.aside(copy.path, copy.path.parent.parent / copy.path.name) for copy in facts.discovery.copies())
-    return Repair("move the copies out of the kubelet's directory", moves)
+    return Repair("move the duplicates out of the kubelet's manifest directory", moves)
 
 
 copy_in_the_way = rule(Link.PROCESS, "manifest-copy", MANIFEST_COPY, role=Role.SYMPTOM, needs=(ETCD_NOT_RUNNING,))(
@@ -151,7 +155,9 @@ def fails(facts: Facts, proof: Finding) -> Advice:
     is_down = "connect" in proof.evidence.lower()
     if runtime := next((name for word, name in _RUNTIMES.items() if is_down and word in proof.evidence), ""):
         return fragment(
-            "{}", control(facts.services, "restart", runtime), note="if it exits again, its journal says why"
+            "{}",
+            control(facts.services, "restart", runtime),
+            note="if it exits again, check its journal for the reason",
         )
     return Decision(proof.remedy, service.kubelet_log(facts))
 
@@ -162,11 +168,11 @@ def image_missing(facts: Facts, proof: Finding) -> Advice:
     if (guard := _guard_of_lost_data(facts)) is not None:
         return guard
     if isinstance(state := facts.images, ImageState) and state.missing:
-        full = "; free space on its disk first, or the kubelet deletes it again" if state.is_collecting else ""
+        full = "; free up disk space first, or the kubelet will delete the image again" if state.is_collecting else ""
         return fragment(
             "{}",
             state.pull_command(state.missing[0]),
-            note=f"without a registry, import the image from another host{full}",
+            note=f"if no registry is available, import the image from another host{full}",
         )
     return Decision(proof.remedy, service.kubelet_log(facts))
 
@@ -175,7 +181,9 @@ def image_missing(facts: Facts, proof: Finding) -> Advice:
 def ended_from_outside(facts: Facts, proof: Finding) -> Advice:
     """Show the journal of the program that ends etcd."""
     if facts.has_other_cgroup_driver:
-        task = "containerd and the kubelet use different cgroup drivers: set `SystemdCgroup = true`, and restart containerd"
+        task = (
+            "containerd and the kubelet use different cgroup drivers; set `SystemdCgroup = true` and restart containerd"
+        )
         return Decision(task, suggest(READ_ONLY, "sudo grep -n SystemdCgroup /etc/containerd/config.toml"))
     return Decision(proof.remedy, service.kubelet_log(facts) if facts.is_pod else service.etcd_log(facts))
 

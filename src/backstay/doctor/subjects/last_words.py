@@ -50,14 +50,12 @@ _DIFFERENT = re.compile(r"critical configuration mismatched: ([\w -]+)", re.IGNO
 _NEWEST = 200
 
 
-@check("last-words", "etcd's own log")
+@check("last-words", "the etcd log")
 def etcd_log(facts: Facts) -> Iterator[Finding]:
     """Report the newest line that gives a known reason; if there is none, a pattern of many lines, or the newest error."""
     if not isinstance(log := facts.log, Log):
         return
-    ended = (
-        f"a signal has ended etcd {'once' if log.killed == 1 else f'{log.killed} times'} within minutes of its start"
-    )
+    ended = f"etcd was terminated by a signal {'once' if log.killed == 1 else f'{log.killed} times'} within minutes of starting"
     is_ended = log.killed >= (1 if facts.has_other_cgroup_driver or facts.is_start_pending else FEWEST_KILLS)
     is_ended &= facts.kind is not InstallationKind.MANUAL  # a signal is the usual way to stop that one
     is_cut_off = facts.live is not None and facts.live.cut_off
@@ -69,14 +67,14 @@ def etcd_log(facts: Facts) -> Iterator[Finding]:
         return
     slow = [line for line in log.lines[-_NEWEST:] if says(PHRASES[EventKind.SLOW_SYNC], line)]
     if len(slow) >= FEWEST_REPEATS and facts.etcd_processes and all(peer.listens for peer in facts.peers):
-        yield SYNC_CRITICAL.at(log.place, f"{len(slow)} slow writes, the last one: {slow[-1][:LONGEST]}")
+        yield SYNC_CRITICAL.at(log.place, f"{len(slow)} slow writes, most recently: {slow[-1][:LONGEST]}")
     is_trying = facts.etcd_processes or (log.killed and not all(peer.listens for peer in facts.peers))
     if (
         is_trying
         and not facts.serves
         and sum("is starting a new election" in line for line in log.lines) >= FEWEST_REPEATS
     ):
-        yield NO_QUORUM.at(log.place, "this member tries again and again to elect a leader")
+        yield NO_QUORUM.at(log.place, "this member keeps starting new leader elections")
     elif is_ended and any("code=exited, status=137" in line for line in log.lines):
         yield OUT_OF_MEMORY.at(log.place, ended.replace("a signal", "SIGKILL"))
     elif is_ended:
@@ -85,7 +83,7 @@ def etcd_log(facts: Facts) -> Iterator[Finding]:
         yield LAST_ERROR.at(log.place, log.last_error)
 
 
-@check("kubelet", "the kubelet that starts etcd, and its images")
+@check("kubelet", "the kubelet that runs etcd, and its images")
 def kubelet_log(facts: Facts) -> Iterator[Finding]:
     """Ask the runtime. If etcd's pod does not run, also search the kubelet's recent errors."""
     yield from kubelet.runtime_findings(facts)
@@ -104,15 +102,13 @@ def kubelet_log(facts: Facts) -> Iterator[Finding]:
             yield signature.finding("the kubelet", line)
             break
     if facts.has_no_container and facts.kubelet_runs:
-        error = next(
-            (f"; the kubelet's last error about it: {message_of(line)}" for line in errors if "etcd" in line), ""
-        )
+        error = next((f"; last related kubelet error: {message_of(line)}" for line in errors if "etcd" in line), "")
         yield POD_NOT_STARTED.at(
-            str(facts.installation), f"other pods have logs on this host, but etcd's pod has none{error}"
+            str(facts.installation), f"other pods have logs on this host, but the etcd pod does not{error}"
         )
 
 
-@check("servers", "the last messages of k3s and RKE2")
+@check("servers", "recent k3s and RKE2 log messages")
 def server_log(facts: Facts) -> Iterator[Finding]:
     """Report the message with which the server has ended, unless it has worked since."""
     log, server = facts.server_log, facts.server

@@ -55,46 +55,47 @@ _LISTED = re.compile(r"PeerURLs:\[([^\]]*)\][^}]*\} Attributes:\{Name:(\S*) Clie
 """A member in etcd's message `error validating peerURLs`: its addresses, and its name, which is empty until it has started."""
 
 
-@check("clusters", "one cluster, also after a disk is emptied")
+@check("clusters", "whether the hosts form a single cluster, and would after a disk is wiped")
 def clusters(facts: Facts) -> Iterator[Finding]:
     """Compare the answers of all hosts, and judge what etcd's flags do on an empty disk."""
     own, etcd = facts.own_answer, facts.installation
     if len(serving := serving_clusters(state_of(facts).members)) > 1:
         yield TWO_CLUSTERS.at("the members", "; ".join(_described(cluster[0]) for cluster in serving[:2]))
     elif own is not None and isinstance(earlier := facts.earlier, EarlierHistory) and not earlier.suspected:
-        evidence = f"since the backup {earlier.source}, {earlier.why}"
+        evidence = f"since backup {earlier.source}, {earlier.why}"
         yield CLUSTER_EMPTIED.at(f"cluster {hex_id(own.cluster_id)}", evidence)
     yield from joined(known(facts.breaks), facts.now)
     absent = [peer.name for peer in facts.peers if not peer.listens]
     if absent and own is not None and own.serves and own.is_restored and len(own.members) == 1:
         yield MEMBERS_NOT_JOINED.at(
             "the cluster",
-            f"it has one member; missing since the recovery: {recovery.listed(absent)}",
+            f"it has only one member; missing since the recovery: {recovery.listed(absent)}",
             remedy=_join_this_host(own),
         )
     member, cluster = facts.identity.node_id, facts.identity.cluster_id
     same = [answer for answer in facts.serving_peers if answer.cluster_id == cluster and answer.members]
     if member and same and all(member not in answer.ids for answer in same):
         yield MEMBER_REMOVED.at(
-            f"member {hex_id(member)}", f"{same[0].name} lists only {recovery.listed(same[0].names)}"
+            f"member {hex_id(member)}",
+            f"the member list on {same[0].name} contains only {recovery.listed(same[0].names)}",
         )
     elif isinstance(stored := facts.stored, StoredFacts) and member in stored.removed_members:
-        yield MEMBER_REMOVED.at(f"member {hex_id(member)}", "its own database lists it as removed")
+        yield MEMBER_REMOVED.at(f"member {hex_id(member)}", "its local database lists it as removed")
     has_several = len(initial_cluster(facts.flags)) > 1 or (own is not None and len(own.members) > 1)
     may_bootstrap = MEMBERS in facts.flags and not is_guarded(facts.flags)
     if etcd is not None and has_several and may_bootstrap and etcd.kind is not InstallationKind.STATEFULSET:
-        state = etcd.flags.get(STATE, "not set, which means new")
+        state = etcd.flags.get(STATE, "not set (defaults to new)")
         yield MANIFEST_UNSEALED.at(str(etcd.found_in), f"--{STATE} is {state}")
 
 
-@check("standing", "this member beside the others")
+@check("standing", "this member's state compared with the others")
 def own_member(facts: Facts) -> Iterator[Finding]:
     """Compare this member with those that serve. A learner on another host is that host's concern."""
     statuses = facts.live.statuses if facts.live is not None else []
     for health, status in (pair for pair in statuses if pair[1].is_learner):
         is_asked = facts.options is None or health.endpoint in facts.options.endpoints
         kind = LEARNER_WAITS if is_asked and health.problem is not None and status.leader else LEARNER
-        yield kind.at(f"member {health.endpoint}", f"the learner has the ID {hex_id(status.header.member_id)}")
+        yield kind.at(f"member {health.endpoint}", f"the learner's ID is {hex_id(status.header.member_id)}")
     state = state_of(facts)
     own = state.members[0]
     if not own.serves and (
@@ -103,7 +104,8 @@ def own_member(facts: Facts) -> Iterator[Finding]:
         other = lacking[0][0]
         yield MEMBER_AHEAD.at(
             str(facts.data_dir),
-            f"its revision is {own.revision or 'unknown'}, and that of {other.name} is {other.revision or 'unknown'}",
+            f"this member's revision is {own.revision or 'unknown'}; the revision on {other.name} is "
+            f"{other.revision or 'unknown'}",
         )
     if not facts.serving_peers or not isinstance(stored := facts.stored, StoredFacts):
         return
@@ -112,7 +114,7 @@ def own_member(facts: Facts) -> Iterator[Finding]:
     if cluster and all(answer.cluster_id != cluster for answer in facts.serving_peers):
         yield CLUSTER_MISMATCH.at(
             where,
-            f"the data is of cluster {hex_id(cluster)}, but {newest.name} is in cluster {hex_id(newest.cluster_id)}",
+            f"the data belongs to cluster {hex_id(cluster)}, but {newest.name} is in cluster {hex_id(newest.cluster_id)}",
         )
     elif (
         cluster
@@ -121,52 +123,60 @@ def own_member(facts: Facts) -> Iterator[Finding]:
         and stored.log.last.index <= len(stored.members)
         and not newest.is_restored
     ):
-        ends = f"its log ends with entry {stored.log.last.index}, and that of {newest.name} with {newest.raft_index}"
-        yield MEMBER_WENT_BACK.at(where, f"the data was restored on this host alone: {ends}")
+        ends = (
+            f"its Raft log ends at entry {stored.log.last.index}, while {newest.name} is at entry {newest.raft_index}"
+        )
+        yield MEMBER_WENT_BACK.at(where, f"the data was restored only on this host: {ends}")
     elif revision is not None and revision < newest.revision:
         yield MEMBER_BEHIND.at(
             where, f"the data is at revision {revision}, but {newest.name} is at revision {newest.revision}"
         )
 
 
-@check("peers", "the addresses of the members")
+@check("peers", "member peer URLs")
 def peers(facts: Facts) -> Iterator[Finding]:
     """Compare the address of this member in the cluster with its settings."""
     if (found := _outdated_address(facts)) is not None:
         old, new = ",".join(found.before), ",".join(found.after)
         kind = SERVER_ADDRESS_OLD if facts.server is not None else PEER_URL_DEFAULT
-        yield kind.at(f"member {hex_id(found.member)}", f"the cluster lists it at {old}, but its settings have {new}")
+        yield kind.at(
+            f"member {hex_id(found.member)}", f"registered as {old} in the member list, but configured with {new}"
+        )
     revisions = [facts.revision, *(answer.revision for answer in facts.peer_answers)]
     are_all_blank = len(revisions) > len(facts.peers) > 0 and all(
         revision in (0, FIRST_REVISION) for revision in revisions
     )
     if are_all_blank and not facts.serving_peers and any(map(_OTHER_CLUSTER.search, facts.lines)):
         yield BEGUN_APART.at(
-            str(facts.data_dir), "this member gets messages of another cluster, and no member has a key"
+            str(facts.data_dir),
+            "this member is receiving messages from a different cluster, and none of the members has any keys",
         )
 
 
-@check("member-list", "the cluster's list of members")
+@check("member-list", "the cluster's member list")
 def member_list(facts: Facts) -> Iterator[Finding]:
     """Compare the members with each other, and with --initial-cluster."""
     members = facts.live.members if facts.live is not None else ()
     answering = {status.header.member_id for _, status in facts.live.statuses} if facts.live is not None else set()
     for one, other in combinations(members, 2):
         if same := sorted(({one.name, *one.peer_urls} & {other.name, *other.peer_urls}) - {""}):
-            evidence = f"the members {hex_id(one.member_id)} and {hex_id(other.member_id)} both have {same[0]}"
+            evidence = f"members {hex_id(one.member_id)} and {hex_id(other.member_id)} both use {same[0]}"
             if len(running := answering & {one.member_id, other.member_id}) == 1:
-                evidence += f", and only {hex_id(running.pop())} answers"
+                evidence += f", and only {hex_id(running.pop())} is responding"
             yield MEMBER_DOUBLED.at("the cluster", evidence)
     for learner in _unstarted_learners(facts):
         yield LEARNER_NOT_STARTED.at(
-            f"member {hex_id(learner.member_id)}", f"added for {', '.join(learner.peer_urls)}, but never started"
+            f"member {hex_id(learner.member_id)}",
+            f"added with peer URL {', '.join(learner.peer_urls)}, but never started",
         )
     if members and (voters := sum(not member.is_learner for member in members)) % 2 == 0:
         yield EVEN_MEMBERS.at("the cluster", f"{voters} voting members")
     # kubeadm lists only the members that existed when this one joined.
     present = {url for member in members for url in member.peer_urls}
     if members and (gone := sorted({url for _, url in initial_cluster(facts.flags)} - present)):
-        evidence = f"--initial-cluster has {', '.join(gone)}; the cluster has {', '.join(sorted(present))}"
+        evidence = (
+            f"--initial-cluster contains {', '.join(gone)}; the member list contains {', '.join(sorted(present))}"
+        )
         yield MEMBERS_DIFFER_FROM_MANIFEST.at("the cluster", evidence)
 
 
@@ -175,7 +185,8 @@ def _join_this_host(own: Answer) -> str:
     url = next(iter(member.client_urls), own.url)
     join = suggest(OWN, "sudo backstay recover --join {} --founder {}", url, hex_id(member.member_id))
     return advice(
-        "on each of these hosts, run `{}`; for one that is gone, run `sudo backstay recover --leave NAME` here", join
+        "on each of these hosts, run `{}`; if a host no longer exists, run `sudo backstay recover --leave NAME` here",
+        join,
     )
 
 
@@ -233,7 +244,7 @@ def other_history(facts: Facts, proof: Finding) -> Advice:
     joining = _join_or_ask(facts, proof)
     if isinstance(joining, Command) and proof.code == CLUSTER_MISMATCH.code and (facts.revision or 0) > FIRST_REVISION:
         whole = suggest(OWN, "sudo backstay recover --from {}", facts.data_dir or "DIR")
-        why = "this keeps the data of this host aside; if the whole cluster should return to that data instead: {}"
+        why = "this moves this host's data aside; to revert the whole cluster to that data instead, run: {}"
         return joining.with_note(advice(why, whole))
     return joining
 
@@ -247,13 +258,15 @@ def _join_or_ask(facts: Facts, proof: Finding) -> Advice:
     if pod := next(filter(service.is_pod_address, hosts), ""):
         return service.doctor_on(pod, facts)
     return Decision(
-        proof.remedy, service.etcd_log(facts), Unknown("the other members", "no file of this host names them")
+        proof.remedy,
+        service.etcd_log(facts),
+        Unknown("the other members", "they are not listed in any file on this host"),
     )
 
 
 def _describe_no_data(facts: Facts) -> str:
     if any("error validating peerURLs" in line for line in facts.lines):
-        return "etcd has no data and cannot join: --initial-cluster does not list the same members as the cluster"
+        return "etcd has no data and cannot join because --initial-cluster does not match the cluster's member list"
     return "This member has no data"
 
 
@@ -261,10 +274,10 @@ def _get_data(facts: Facts, proof: Finding) -> Advice:
     """Correct --initial-cluster if the cluster waits for this host's first start. Otherwise copy or restore the data."""
     if right := _list_of_the_cluster(facts):
         return service.repair(
-            facts, proof, "write the cluster's list of members into --initial-cluster", settings={MEMBERS: right}
+            facts, proof, "set --initial-cluster to the cluster's member list", settings={MEMBERS: right}
         )
     if facts.is_new and proof.code == NOBODY_TO_JOIN.code:
-        task = f"start the members that have data; if no member of this cluster has ever run, set --{STATE}=new on each host"
+        task = f"start the members that have data; if none of this cluster's members has ever run, set --{STATE}=new on each host"
         return service.by_hand(facts, proof)._replace(task=task)
     return _join_or_ask(facts, proof) if proof.code == ALREADY_MEMBER.code else recovery.restore(facts)
 
@@ -285,7 +298,7 @@ def _awaits_first_start(facts: Facts) -> bool:
     DIRECTORY_NO_MEMBER,
     when=_awaits_first_start,
     summary=lambda facts: (
-        f"This member was added but has never started, because {service.stopped_starter(facts)} is stopped"
+        f"This member was added but has never started because {service.stopped_starter(facts)} is stopped"
     ),
 )
 def never_started(facts: Facts, proof: Finding) -> Advice:
@@ -332,24 +345,22 @@ def learner_waits(facts: Facts, proof: Finding) -> Advice:
     learner = next(status.header.member_id for _, status in facts.live.statuses if status.is_learner)
     if not facts.serving_peers:
         return (
-            recovery.ask_the_others(facts)
-            if facts.peers
-            else Decision("run doctor with --fix on the host of the learner")
+            recovery.ask_the_others(facts) if facts.peers else Decision("run doctor with --fix on the learner's host")
         )
-    return Repair("make this learner a voting member", (Promote(learner, facts.serving_peers[0].url),))
+    return Repair("promote this learner to a voting member", (Promote(learner, facts.serving_peers[0].url),))
 
 
 @rule(Link.MEMBER, "learner-waits", LEARNER_NOT_STARTED, role=Role.RISK)
 def learner_not_started(facts: Facts, proof: Finding) -> Advice:
     """Remove the learner, which has no data and no vote."""
     steps = tuple(RemoveLearner(learner.member_id, learner.peer_urls) for learner in _unstarted_learners(facts))
-    return Repair("remove the learner, unless its host is joining right now", steps)
+    return Repair("remove the learner, unless its host is currently joining", steps)
 
 
 def address_repair(facts: Facts) -> Repair | None:
     """None if the cluster lists this member at the address in its settings."""
     step = _outdated_address(facts)
-    return Repair("correct this member's address in the cluster", (step,)) if step is not None else None
+    return Repair("update this member's peer URL in the member list", (step,)) if step is not None else None
 
 
 def _correct_address(facts: Facts, proof: Finding) -> Advice:

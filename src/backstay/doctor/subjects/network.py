@@ -54,8 +54,8 @@ from backstay.https.proxies import UnsupportedProxy, proxy_for
 from backstay.runtime import file_status
 
 _CORRECT_CLIENT_NAME = (
-    "add the name in --advertise-client-urls to DNS or /etc/hosts, or advertise another address; until then, clients that use "
-    "this name cannot connect"
+    "add the hostname in --advertise-client-urls to DNS or /etc/hosts, or advertise a different address; until then, "
+    "clients that use this hostname cannot connect"
 )
 _LISTEN = "listen-peer-urls"
 _EXPECTED_CLIENTS = frozenset({"kube-apiserver", "etcd", "etcdctl", "backstay", "k3s", "rke2", "k3s-server", "k0s"})
@@ -75,23 +75,25 @@ def addresses(facts: Facts) -> Iterator[Finding]:
     """Check every address on which etcd would listen, for clients, for other members and for metrics."""
     etcd = facts.installation
     if etcd is not None and (names := _unresolved_client_names(facts)):
-        found = NAME_UNRESOLVED.at(str(etcd), f"this host cannot resolve host {names[0]}", remedy=_CORRECT_CLIENT_NAME)
+        found = NAME_UNRESOLVED.at(str(etcd), f"cannot resolve host {names[0]}", remedy=_CORRECT_CLIENT_NAME)
         yield replace(found, severity=Severity.WARNING)
     if etcd is None or etcd.data_dir is None or facts.serves or etcd.has_own_network:
         return
     for name, host in absent_addresses(facts.flags, facts.addresses):
         here = ", ".join(sorted(address for address in facts.addresses if not is_loopback(address))) or "none"
         yield ADDRESS_NOT_HERE.at(
-            str(etcd.found_in), f"--{name} has {host}, but the addresses of this host are: {here}"
+            str(etcd.found_in), f"--{name} contains {host}, but this host's addresses are: {here}"
         )
     programs = {process.pid: process.name for process in facts.processes}
     for other in facts.listeners if not facts.etcd_processes else ():
         if other.pid is not None and other.pid in programs and needs_socket(etcd.flags, other.address, other.port):
-            who = "a second etcd with the PID" if other.pid in facts.strangers else "process"
-            evidence = f"{who} {other.pid} ({programs[other.pid]}) uses this port"
+            who = "a second etcd with PID" if other.pid in facts.strangers else "process"
+            evidence = f"{who} {other.pid} ({programs[other.pid]}) is using this port"
             yield PORT_TAKEN.at(f"{other.address}:{other.port}", evidence)
     if (old := _listener_of_old_process(facts)) is not None:
-        evidence = f"process {old.pid}, from an earlier start of this etcd, still uses this port and does not answer"
+        evidence = (
+            f"process {old.pid}, from an earlier start of this etcd, is still using this port and is not responding"
+        )
         yield PORT_TAKEN.at(f"{old.address}:{old.port}", evidence)
 
 
@@ -111,7 +113,7 @@ def connections(facts: Facts) -> Iterator[Finding]:
     yield from lossy_links(facts)
     blocked = next((message_of(line) for line in reversed(facts.lines[-_NEWEST:]) if _BLOCKED.search(line)), "")
     for health in facts.live.cut_off if facts.live is not None else ():
-        why = "it has no leader, but other members have one"
+        why = "it has no leader, but other members do"
         yield PEERS_BLOCKED.at(f"member {health.endpoint}", f"{why}: {blocked}" if blocked else why)
     if facts.serves:
         yield from _unreached(facts, etcd)
@@ -124,7 +126,7 @@ def connections(facts: Facts) -> Iterator[Finding]:
         yield PEER_PORT_LOCAL.at(str(etcd.found_in), f"--{_LISTEN} is {','.join(told)}")
     for process in facts.etcd_processes:
         if found := next((url for url in others if _has_proxy(url, process.variables)), ""):
-            yield PROXY_BETWEEN_MEMBERS.at(f"process {process.pid}", f"its environment has a proxy for {found}")
+            yield PROXY_BETWEEN_MEMBERS.at(f"process {process.pid}", f"its environment configures a proxy for {found}")
     if blocked and facts.etcd_processes and facts.peers and all(peer.listens for peer in facts.peers):
         yield PEERS_BLOCKED.at(str(etcd), blocked)
     if listed := _listed_with_other_scheme(facts):
@@ -140,11 +142,11 @@ def _unreached(facts: Facts, etcd: Installation) -> Iterator[Finding]:
         return
     together = (peer for peer in facts.serving_peers if peer.cluster_id == own.cluster_id and own.member_id in peer.ids)
     if names := [peer.name for peer in together]:
-        evidence = f"its port {facts.unused_peer_port} has no connection from {' or '.join(names)}"
+        evidence = f"port {facts.unused_peer_port} has no incoming connection from {' or '.join(names)}"
         yield PEERS_BLOCKED.at(f"member {etcd.name}", evidence)
 
 
-@check("exposure", "who can reach etcd, and who does")
+@check("exposure", "who can reach etcd and who is connected")
 def exposure(facts: Facts) -> Iterator[Finding]:
     """If etcd requires no certificate, anybody who reaches it controls the cluster."""
     etcd = facts.installation
@@ -155,7 +157,7 @@ def exposure(facts: Facts) -> Iterator[Finding]:
         sockets = (listener for listener in facts.listeners if listener.port == port and listener.pid in own)
         if beyond := [listener.address for listener in sockets if not listener.is_loopback]:
             yield OPEN_CLIENT_PORT.at(
-                str(etcd), f"listens on {', '.join(beyond)} port {port}, without client certificates"
+                str(etcd), f"listening on {', '.join(beyond)} port {port} without requiring client certificates"
             )
         else:
             found = NO_CLIENT_CERTIFICATE.at(str(etcd), "--client-cert-auth is not set")
@@ -163,7 +165,7 @@ def exposure(facts: Facts) -> Iterator[Finding]:
             yield replace(found, severity=Severity.NOTE) if etcd.kind is InstallationKind.MANUAL else found
     connected = {connection.pid for connection in facts.connections}
     if others := {process.name for process in facts.processes if process.pid in connected} - _EXPECTED_CLIENTS:
-        yield OTHER_CLIENTS.at(f"port {port}", f"connected programs: {', '.join(sorted(others))}")
+        yield OTHER_CLIENTS.at(f"port {port}", f"connected processes: {', '.join(sorted(others))}")
 
 
 def lossy_links(facts: Facts) -> Iterator[Finding]:
@@ -173,7 +175,7 @@ def lossy_links(facts: Facts) -> Iterator[Finding]:
     for name, lost in facts.lost_connections.items():
         if lost > 1:
             link = f"the link from {facts.installation.name} to {name}"
-            yield PACKET_LOSS.at(link, f"{lost} of {LOSS_ATTEMPTS} attempts to connect lost a packet")
+            yield PACKET_LOSS.at(link, f"packet loss in {lost} of {LOSS_ATTEMPTS} connection attempts")
 
 
 def is_port_taken(facts: Facts) -> bool:
@@ -258,15 +260,18 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
                 for link in file_status.glob(units, f"*.wants/{second.unit}")
             )
             steps: tuple[Step, ...] = (StopUnit(second.unit), *links)
-            return service.repair(facts, proof, f"stop the second etcd; its data stays in {second.data_dir}", *steps)
+            return service.repair(
+                facts, proof, f"stop the second etcd; its data will remain in {second.data_dir}", *steps
+            )
     port = re.search(r":(\d{2,5})\b", proof.sentence)
     selector = f"sport = :{port[1] if port else 2379}"
     if _listener_of_old_process(facts) is not None:  # without its PID, because --hosts shows one task for several hosts
         task = (
-            "end the old etcd process that the next command shows, with SIGKILL if it ignores SIGTERM; its data stays"
+            "stop the old etcd process shown by the command below, using SIGKILL if it ignores SIGTERM; its data "
+            "will not be affected"
         )
         return Decision(task, suggest(READ_ONLY, "sudo ss -tlnp {}", selector))
-    task = "stop the program that uses the port, or give it another port; then start etcd"
+    task = "stop the process that is using the port, or move it to a different port; then start etcd"
     return Decision(task, suggest(READ_ONLY, "sudo ss -tanp {}", selector))
 
 
@@ -286,7 +291,7 @@ def address_not_here(facts: Facts, proof: Finding) -> Advice:
         changes |= {name: with_host(facts.flags[name], host, here)} if here else {}
     if not changes:
         return Decision(proof.remedy, suggest(READ_ONLY, "ip -brief address"))
-    return service.repair(facts, proof, "let etcd listen at an address of this host", settings=changes)
+    return service.repair(facts, proof, "configure etcd to listen on one of this host's addresses", settings=changes)
 
 
 def _of_copied_settings(facts: Facts, wrong: str) -> dict[str, str]:
@@ -317,7 +322,7 @@ def peer_port_local(facts: Facts, proof: Finding) -> Advice:
     return service.repair(
         facts,
         proof,
-        "listen for the other members",
+        "listen on an address that the other members can reach",
         settings={_LISTEN: with_host(told, host_of(told.split(",")[0]), here)},
     )
 
@@ -328,7 +333,7 @@ def peer_scheme(facts: Facts, proof: Finding) -> Advice:
     if not _listed_with_other_scheme(facts).startswith("https:") or "peer-cert-file" not in facts.flags:
         return service.by_hand(facts, proof)
     changes = {name: facts.flags[name].replace("http://", "https://") for name in (_LISTEN, ADVERTISED)}
-    return service.repair(facts, proof, "use https between the members, as the cluster does", settings=changes)
+    return service.repair(facts, proof, "use HTTPS for peer traffic, to match the member list", settings=changes)
 
 
 @rule(Link.MEMBER, "settings-wrong", PROXY_BETWEEN_MEMBERS)
@@ -345,8 +350,8 @@ def proxy(facts: Facts, proof: Finding) -> Advice:
 def _summary_of_unresolved(facts: Facts) -> str:
     if not (names := _unresolved_client_names(facts)):
         return NAME_UNRESOLVED.headline
-    state = "etcd is accepting requests, but" if facts.serves else "doctor could not connect to etcd, because"
-    return f"{state} its advertised name {names[0]} does not resolve on this host"
+    state = "etcd is accepting requests, but" if facts.serves else "doctor could not connect to etcd because"
+    return f"{state} its advertised hostname {names[0]} does not resolve on this host"
 
 
 @rule(

@@ -53,12 +53,12 @@ REFUSALS = (
 
 
 _SHARE_THE_NETWORK = (
-    "let etcd use the network of its host: `hostNetwork: true` in its manifest, and no PrivateNetwork= in its unit. If "
-    "it has that, look at the container runtime"
+    "configure etcd to use the host network: set `hostNetwork: true` in its manifest, and do not set PrivateNetwork= "
+    "in its unit. If it is already configured that way, check the container runtime"
 )
 
 
-@check("processes", "processes, ports and answers")
+@check("processes", "processes, ports and responses")
 def processes(facts: Facts) -> Iterator[Finding]:
     """Check whether etcd runs on this host, listens on its client port, and answers."""
     healths = facts.live.healths if facts.live is not None else ()
@@ -81,19 +81,19 @@ def processes(facts: Facts) -> Iterator[Finding]:
         listens = facts.own_answer is not None or bool(refusals)
     is_silent = bool(healths) and facts.own_answer is None and not refusals
     if not own and not listens and not (facts.serves and not port):
-        yield ETCD_NOT_RUNNING.at(str(etcd), f"no process of etcd runs, and no program listens on port {port}")
+        yield ETCD_NOT_RUNNING.at(str(etcd), f"no etcd process is running and nothing is listening on port {port}")
     elif own and (is_silent or not (listens or facts.serves)):
-        why = "it does not respond to doctor" if listens or etcd.has_own_network else f"does not listen on port {port}"
-        found = ETCD_NOT_LISTENING.at(str(etcd), f"process {own[0].pid} runs, but {why}")
+        why = "is not responding to doctor" if listens or etcd.has_own_network else f"is not listening on port {port}"
+        found = ETCD_NOT_LISTENING.at(str(etcd), f"process {own[0].pid} is running but {why}")
         if own[0].has_other_network and etcd.uses_host_network:
-            evidence = f"process {own[0].pid} runs in another network namespace than this host"
+            evidence = f"process {own[0].pid} is not running in the host network namespace"
             found = ETCD_NOT_LISTENING.at(str(etcd), evidence, remedy=_SHARE_THE_NETWORK)
         # Unless the log shows a start that has not finished, a firewall may only keep doctor from a healthy etcd.
         is_proven = not listens or any(map(BEGINS.search, facts.lines))
         yield found if is_proven else replace(found, severity=Severity.WARNING)
 
 
-@check("machine", "program, processor, file descriptors and locks")
+@check("machine", "binary, CPU architecture, file descriptors and locks")
 def machine(facts: Facts) -> Iterator[Finding]:
     """Findings about an etcd that does not serve, or that serves only until systemd ends it."""
     if (etcd := facts.installation) is None:
@@ -109,28 +109,31 @@ def machine(facts: Facts) -> Iterator[Finding]:
     elif facts.program_problem:
         yield PROGRAM_UNUSABLE.at(str(etcd.program or etcd.found_in), facts.program_problem)
     if facts.machine and facts.machine not in SUPPORTED and "unsupported-arch" not in etcd.flags:
-        yield PROCESSOR_UNSUPPORTED.at("this host", f"the processor is of type {facts.machine}")
+        yield PROCESSOR_UNSUPPORTED.at("this host", f"the CPU architecture is {facts.machine}")
     if (limit := etcd.open_files.partition(":")[0]).isdigit() and int(limit) <= FEWEST_FILES:
         yield FEW_FILES.at(str(etcd.found_in), f"LimitNOFILE={etcd.open_files}")
     for holder in (process for process in facts.processes if facts.lock and process.pid == facts.lock.pid):
         if holder not in facts.etcd_processes or (facts.lock and facts.lock.waiting):
-            who = f"process {holder.pid} ({holder.name}) has locked this file"
+            who = f"process {holder.pid} ({holder.name}) holds a lock on this file"
             yield DATABASE_LOCKED.at(f"{facts.data_dir}/member/snap/db", who)
 
 
 def _why_down(facts: Facts) -> str:
     """No rule knows the reason. etcd's last error may help a person."""
     if facts.is_pod and not facts.kubelet_runs:
-        return "etcd does not run, because only the kubelet starts it, and the kubelet does not run"
+        return "etcd is not running because the kubelet, which starts it, is not running"
     if service.has_no_service(facts):
-        return "etcd does not run, and no unit or manifest that starts it was found"
+        return "etcd is not running, and no unit or manifest was found to start it"
     if not isinstance(facts.log, Log):
-        return f"etcd does not run. Its log {'was not found' if facts.log is None else 'is unreadable'}, so the reason is unknown"
+        return (
+            f"etcd is not running. Its log {'was not found' if facts.log is None else 'is unreadable'}, so the reason "
+            "is unknown"
+        )
     if error := facts.log.last_error:
-        return f"etcd does not run, and doctor does not know the reason. Its last error: {error}"
+        return f"etcd is not running, and doctor could not determine why. Last error: {error}"
     if not facts.log.lines and not facts.log.has_served:
-        return "etcd does not run, and its log is empty"
-    return "etcd does not run, and its log has no error"
+        return "etcd is not running, and its log is empty"
+    return "etcd is not running, and its log contains no errors"
 
 
 @rule(Link.PROCESS, "etcd-not-running", ETCD_NOT_RUNNING, role=Role.SYMPTOM, summary=_why_down)
@@ -150,13 +153,13 @@ def solved(facts: Facts, proof: Finding) -> Advice:
     "etcd-not-running",
     ETCD_NOT_LISTENING,
     role=Role.SYMPTOM,
-    summary=lambda facts: "etcd runs, but does not answer doctor",
+    summary=lambda facts: "etcd is running but is not responding to doctor",
 )
 def not_listening(facts: Facts, proof: Finding) -> Advice:
     """It may be starting, or wait for the other members."""
     problems = [health.problem for health in facts.live.healths if health.problem] if facts.live is not None else []
-    why = (problems[0].why or problems[0].what) if problems else "doctor has not connected to it"
-    unknown = Unknown("whether it serves other clients", f"doctor's own request failed: {why}" if problems else why)
+    why = (problems[0].why or problems[0].what) if problems else "doctor did not connect to it"
+    unknown = Unknown("whether it is serving other clients", f"doctor's request failed: {why}" if problems else why)
     return Decision(proof.remedy, service.etcd_log(facts), unknown if proof.severity is not Severity.ERROR else None)
 
 
@@ -173,7 +176,7 @@ def program_unusable(facts: Facts, proof: Finding) -> Advice:
     if program is None or facts.program_problem != "it is not executable":
         return service.by_hand(facts, proof)
     mode = stat.S_IMODE(program.stat().st_mode)
-    return service.repair(facts, proof, "make etcd's program executable", SetAccess.mode(program, mode, mode | 0o111))
+    return service.repair(facts, proof, "make the etcd binary executable", SetAccess.mode(program, mode, mode | 0o111))
 
 
 @rule(Link.PROCESS, "settings-wrong", CONTAINER_UNUSABLE)
@@ -188,7 +191,7 @@ def _unit_setting(kind: FindingKind, lines: Callable[[Facts], tuple[str, ...]]) 
     def advise(facts: Facts, proof: Finding) -> Advice:
         if facts.installation is None or (facts.installation.image and kind is not NOTICE_IGNORED):
             return service.by_hand(facts, proof)
-        title = f"set {' and '.join(lines(facts))} for etcd's unit"
+        title = f"set {' and '.join(lines(facts))} in the etcd unit"
         return service.repair(facts, proof, title, edit=lambda draft: draft.add_drop_in(kind.code, *lines(facts)))
 
     return Rule(Link.PROCESS, "settings-wrong", (kind,), advise)
@@ -245,16 +248,18 @@ def credentials_refused(facts: Facts, proof: Finding) -> Advice:
     healths = facts.live.healths if facts.live is not None else ()
     unreadable = [health.problem for health in healths if isinstance(health.problem, errors.CredentialsUnreadable)]
     if any(isinstance(problem.__cause__, FileNotFoundError) for problem in unreadable):  # sudo would not help
-        return Decision("put the missing file back, or name other credentials with --cacert, --cert and --key")
+        return Decision("restore the missing file, or specify other credentials with --cacert, --cert and --key")
     if unreadable or facts.unreadable:
         return Decision(proof.remedy, service.DOCTOR)
     if not any(isinstance(health.problem, REFUSED_AND_ALIVE) for health in healths):
         look = service.etcd_log(facts) if facts.data_dir is not None else NO_COMMAND
         return Decision(
-            "give certificates that etcd accepts, with --cacert, --cert and --key; its log says why it refuses", look
+            "use --cacert, --cert and --key to specify certificates that etcd accepts; the etcd log shows why it "
+            "rejected the current ones",
+            look,
         )
     task = advice(
-        "give the password of an etcd user. If nobody knows one, stop etcd, start a new cluster, and copy all keys into it: "
-        '`backstay restore-keys OLD-DATA-DIR --prefix ""` needs no password'
+        "provide the password of an etcd user. If all passwords are lost, stop etcd, start a new cluster and copy "
+        'all keys into it with `backstay restore-keys OLD-DATA-DIR --prefix ""`, which does not require a password'
     )
     return Decision(task, suggest(OWN, "sudo backstay doctor --user root"))

@@ -41,7 +41,7 @@ TIMEOUT = "timed out"
 """The beginning of the evidence of `MEMBER_UNREACHABLE` if the member may only be slow."""
 
 
-@check("members", "answers, leader and lag of the members")
+@check("members", "member reachability, leader and replication lag")
 def members(facts: Facts) -> Iterator[Finding]:
     """Check what the members have answered."""
     live, silent = facts.live, [peer for peer in facts.peers if not peer.listens]
@@ -61,23 +61,29 @@ def members(facts: Facts) -> Iterator[Finding]:
         yield replace(found, severity=Severity.WARNING) if status is None and _runs(health.endpoint, facts) else found
     for peer in silent:  # the members of k0s serve only their own hosts
         if facts.serves and not peer.url and peer.name not in _unstarted(facts):
-            yield MEMBER_UNREACHABLE.at(f"member {peer.name}", f"its peer port on {peer.host} accepts no connection")
+            yield MEMBER_UNREACHABLE.at(
+                f"member {peer.name}", f"its peer port on {peer.host} is not accepting connections"
+            )
     if facts.etcd_processes and not statuses and 2 * len(silent) > len(facts.peers):
         # No member has said that it lacks a leader. A firewall or a high load looks the same.
         names = listed(("this member", *(peer.name for peer in silent)))
-        yield replace(NO_QUORUM.at(str(facts.installation), f"{names} do not answer doctor"), severity=Severity.WARNING)
+        yield replace(
+            NO_QUORUM.at(str(facts.installation), f"{names} are not responding to doctor"), severity=Severity.WARNING
+        )
     highest = max((status.raft_applied_index for _, status in statuses), default=0)
     for health, status in statuses:
         if not status.leader:
             yield NO_LEADER.at(f"member {health.endpoint}", "this member reports that it has no leader")
         if (lag := highest - status.raft_applied_index) > LAG_LIMIT:
-            yield MEMBER_LAGS.at(f"member {health.endpoint}", f"{lag} log entries behind the newest member")
+            yield MEMBER_LAGS.at(
+                f"member {health.endpoint}", f"{lag} Raft log entries behind the most up-to-date member"
+            )
     for name, host in _unstarted(facts).items():
-        yield MEMBER_NOT_STARTED.at(f"member {name}", f"it is listed for {host}, but has never started")
+        yield MEMBER_NOT_STARTED.at(f"member {name}", f"it is registered for {host} but has never started")
     yield from _moved(facts)
 
 
-@check("hashes", "HashKV between members")
+@check("hashes", "HashKV consistency between members")
 def hashes(facts: Facts) -> Iterator[Finding]:
     """Compare the members of each cluster that serves."""
     state = state_of(facts)
@@ -90,7 +96,7 @@ def hashes(facts: Facts) -> Iterator[Finding]:
             evidence = (
                 f"hash {found.value} from {urls}"
                 if found.revision == revision
-                else f"only revision {found.revision} on {urls}"
+                else f"{urls} only at revision {found.revision}"
                 for found, urls in known
             )
             yield HASHES_DIFFER.at(f"revision {revision}", "; ".join(evidence))
@@ -122,9 +128,7 @@ def _moved(facts: Facts) -> Iterator[Finding]:
     }
     is_member = len(stored) > 1 and any(member.id == facts.identity.node_id for member in stored)
     if is_member and named and named.isdisjoint(others) and not any(peer.listens for peer in facts.peers):
-        evidence = (
-            f"the data has members at {listed(sorted(others))}, but --initial-cluster names {listed(sorted(named))}"
-        )
+        evidence = f"the data lists members at {listed(sorted(others))}, but --initial-cluster specifies {listed(sorted(named))}"
         yield MEMBERS_MOVED.at(str(facts.data_dir), evidence)
 
 
@@ -138,14 +142,20 @@ def _describe(facts: Facts) -> str:
         silent = [_with_host(peer) for peer in facts.peers if not peer.listens]
     total, since = len(running) + len(silent), _leaderless_since(facts)
     if total < 2:
-        return f"The cluster has no quorum{since}: too few members are alive"
+        return f"The cluster has lost quorum{since}: too few members are running"
     if 2 * len(running) > total:
-        return f"{len(running)} of {total} members run, but have no leader{since}: they may be overloaded, or not reach each other"
-    answers = f"{listed(running)} {plural(len(running), 'runs', 'run')}, " if running else ""
+        return (
+            f"{len(running)} of {total} members are running but have no leader{since}: they may be overloaded or "
+            "unable to reach each other"
+        )
+    answers = f"{listed(running)} {plural(len(running), 'is', 'are')} running, " if running else ""
     needs = f"The cluster needs {total // 2 + 1} of its {total} members"
     has = "has" if (facts.live is not None and facts.live.statuses) or _holds_elections(facts) else "may have"
     # The silent members may have a quorum among themselves, behind a firewall.
-    return f"This member {has} no quorum{since}. {needs}: {answers}{listed(silent)} {plural(len(silent), 'does', 'do')} not answer"
+    return (
+        f"This member {has} lost quorum{since}. {needs}: {answers}{listed(silent)} {plural(len(silent), 'is', 'are')} "
+        "not responding"
+    )
 
 
 def _holds_elections(facts: Facts) -> bool:
@@ -163,7 +173,7 @@ def _leaderless_since(facts: Facts) -> str:
             since = None
         elif "is starting a new election" in line or "lost leader" in line:
             since = since or time
-    return f", since {since:%Y-%m-%d %H:%M} UTC or earlier" if since is not None else ""
+    return f" (since at least {since:%Y-%m-%d %H:%M} UTC)" if since is not None else ""
 
 
 @rule(Link.QUORUM, "quorum-lost", NO_QUORUM, NO_LEADER, summary=_describe)
@@ -175,8 +185,8 @@ def lost(facts: Facts, proof: Finding) -> Advice:
         return recovery.ask_the_others(facts)._replace(unknown=None)  # the summary names them
     return _look_at_silent_member(facts) or Decision(
         advice(
-            "{}wait a minute, in case the members are electing a leader; else check the firewall: the log names those that do "
-            "not answer",
+            "{}wait a minute in case a leader election is in progress, then check the firewall; the log shows which "
+            "members are not responding",
             recovery.doctor_first(facts),
         ),
         service.etcd_log(facts),
@@ -197,16 +207,14 @@ def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
     task = f"start etcd on {host} for the first time, with --initial-cluster-state=existing and an empty data directory"
     if not is_alone or not facts.is_recoverable:
         return Decision(
-            f"{recovery.doctor_first(facts)}{task}; or start the other members again", service.doctor_on(host, facts)
+            f"{recovery.doctor_first(facts)}{task}, or restart the other members", service.doctor_on(host, facts)
         )
     stored = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     if any(member.peer_urls == (DEFAULT_PEER_URL,) for member in stored if member.name) and not is_loopback(host):
-        why = (
-            f"the new member can never connect, because the cluster lists this one at {DEFAULT_PEER_URL}; all keys stay"
-        )
+        why = f"the new member can never connect because this member is registered as {DEFAULT_PEER_URL}; all keys will be kept"
         return recovery.continue_alone(facts, new, note=why)
     return Decision(
-        f"{task}; or go on without it: `{recovery.continue_alone(facts, new)}`", service.doctor_on(host, facts)
+        f"{task}; or continue without it: `{recovery.continue_alone(facts, new)}`", service.doctor_on(host, facts)
     )
 
 
@@ -215,7 +223,8 @@ def not_started(facts: Facts, proof: Finding) -> Advice:
     """The cluster serves, but tolerates one failure fewer than its list suggests."""
     name, host = next(iter(_unstarted(facts).items()))
     task = advice(
-        "{}start etcd on {}, as doctor there advises. If no such host will come, run `sudo backstay recover --leave {}`",
+        "{}start etcd on {}, following doctor's advice on that host. If the host is not going to join, run `sudo "
+        "backstay recover --leave {}`",
         recovery.doctor_first(facts),
         host,
         name,
@@ -246,13 +255,15 @@ def unreachable(facts: Facts, proof: Finding) -> Advice:
     is_local = facts.options is not None and all(is_loopback(endpoint.host) for endpoint in facts.options.endpoints)
     if is_local and facts.repositories and facts.installation is None and facts.own_answer is None:
         if _has_lost_its_files(facts):
-            why = "this host has backups, but etcd and its certificates are gone, as after a reset of the node"
+            why = (
+                "this host has backups, but etcd and its certificates are missing, as they would be after a node reset"
+            )
             return suggest(OWN, "sudo backstay recover", note=why)
         return Decision(
-            "start the etcd of backstay.toml as usual, and run doctor again: it then compares the data with the backups"
+            "start the etcd configured in backstay.toml as usual, then run doctor again to compare its data with the backups"
         )
     return _look_at_silent_member(facts) or Decision(
-        "no program answers on the port that doctor has tried: find the port of etcd",
+        "there is no response on the port that doctor tried; find out which port etcd is using",
         suggest(READ_ONLY, "sudo ss -ltnp"),
     )
 
@@ -271,11 +282,12 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
     if hosts and all(any(peer.host == host and peer.listens for peer in facts.peers) for host in hosts):
         if facts.examined_hosts > len(facts.peers):  # doctor runs there already
             task = (
-                f"etcd runs on {listed(hosts)}, but does not answer other hosts: check its firewall and its connections"
+                f"etcd is running on {listed(hosts)} but is unreachable from other hosts; check the firewall and "
+                "connections there"
             )
             return Decision(task, on_host(hosts[0], suggest(READ_ONLY, "ss -ltn")))
         task = advice(
-            "etcd runs on {}, but does not answer this host: {}run doctor there, or open its client port",
+            "etcd is running on {} but is unreachable from this host: {}run doctor there or open its client port",
             listed(hosts),
             recovery.doctor_first(facts),
         )
@@ -283,14 +295,14 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
     if not (hosts := hosts or [peer.host for peer in facts.peers if not peer.listens]):
         return None
     task = advice(
-        "{}run doctor on {}, and start etcd there, or check the firewall if it runs already; replace a lost host with "
-        "`sudo backstay recover --join URL`",
+        "{}run doctor on {} and start etcd there, or check the firewall if etcd is already running. If a host is "
+        "lost, replace it with `sudo backstay recover --join URL`",
         recovery.doctor_first(facts),
         listed(hosts),
     )
     silent = [peer.name for peer in facts.peers if not peer.listens]
     if facts.serves and len(silent) == 1:
-        task = advice("{}, or remove it for good with `sudo backstay recover --leave {}`", task, silent[0])
+        task = advice("{} or remove it permanently with `sudo backstay recover --leave {}`", task, silent[0])
     return Decision(task, _look_at(hosts[0], facts))
 
 
@@ -309,8 +321,8 @@ def _have_same_data(facts: Facts) -> bool:
 
 def _summary_of_divergence(facts: Facts) -> str:
     if _have_same_data(facts):
-        return "The members hold the same data again, but etcd still refuses writes"
-    return "The members hold different data"
+        return "The members are consistent again, but etcd is still rejecting writes"
+    return "The members have inconsistent data"
 
 
 @rule(Link.MEMBER, "members-diverged", HASHES_DIFFER, ALARM_CORRUPT, summary=_summary_of_divergence)
@@ -319,7 +331,7 @@ def diverged(facts: Facts, proof: Finding) -> Advice:
     if proof.code == HASHES_DIFFER.code:
         return recovery.restore(facts)
     if _have_same_data(facts):
-        return suggest(OWN, "sudo backstay ctl alarm disarm", note="etcd keeps the alarm after the repair")
+        return suggest(OWN, "sudo backstay ctl alarm disarm", note="the alarm remains active after the repair")
     return Decision(proof.remedy, suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster -w table"))
 
 
@@ -328,7 +340,7 @@ def diverged(facts: Facts, proof: Finding) -> Advice:
     "deadline-exceeded",
     MEMBER_SLOW,
     role=Role.TIMEOUT,
-    summary=lambda facts: "etcd has a leader and a majority, but does not answer a read in time. The reason is unknown",
+    summary=lambda facts: "etcd has a leader and quorum, but reads are timing out. The cause is unknown",
 )
 def slow(facts: Facts, proof: Finding) -> Advice:
     """The vital signs have not shown why."""

@@ -43,11 +43,11 @@ def quota(facts: Facts) -> Iterator[Finding]:
     """Check the sizes of the running members, or of the database on disk."""
     for subject, size, in_use, limit in _sizes(facts):
         if limit and size >= LOW_SHARE * limit:
-            nearly = "; etcd will refuse writes soon" if limit > size >= CRITICAL_SHARE * limit else ""
-            evidence = f"the database has {size_text(size)}, its quota is {size_text(limit)}{nearly}"
+            nearly = "; etcd will soon reject writes" if limit > size >= CRITICAL_SHARE * limit else ""
+            evidence = f"the database is {size_text(size)} and its quota is {size_text(limit)}{nearly}"
             yield (QUOTA_EXCEEDED if size >= limit else QUOTA_LOW).at(subject, evidence)
         if size >= FRAGMENTED_MIN_BYTES and in_use and in_use < (1 - FRAGMENTED_SHARE) * size:
-            yield FRAGMENTED.at(subject, f"only {size_text(in_use)} of {size_text(size)} are in use")
+            yield FRAGMENTED.at(subject, f"only {size_text(in_use)} of {size_text(size)} is in use")
         if limit and limit > LARGEST_SENSIBLE_QUOTA:
             yield QUOTA_LARGE.at(subject, f"the quota is {size_text(limit)}")
     yield from list(_forecast_by_samples(facts)) or _forecast_by_backups(facts)
@@ -59,7 +59,7 @@ def quota(facts: Facts) -> Iterator[Finding]:
             yield COMPACTION_STALLED.at("the cluster", f"{lag} revisions since the last compaction", remedy=remedy)
 
 
-@check("alarms", "raised alarms")
+@check("alarms", "active alarms")
 def alarms(facts: Facts) -> Iterator[Finding]:
     """One finding for each alarm, even if several members report it."""
     raised: dict[tuple[int, int], str] = {}
@@ -79,7 +79,7 @@ def alarms(facts: Facts) -> Iterator[Finding]:
 def large_keys(facts: Facts) -> Iterator[Finding]:
     """One finding for each of the largest values."""
     for large in known(facts.large_keys):
-        nearly = ", close to etcd's limit of 1.5 MiB" if large.size >= CRITICAL_VALUE_BYTES else ""
+        nearly = ", close to etcd's 1.5 MiB limit" if large.size >= CRITICAL_VALUE_BYTES else ""
         yield KEY_LARGE.at(large.key, f"{size_text(large.size)} in {large.found_in}{nearly}")
 
 
@@ -95,7 +95,7 @@ def free_space(facts: Facts) -> Repair | None:
         return None
     steps = (Compact(min(status.header.revision for _, status in live.statuses)), Defragment(len(live.healths)))
     return Repair(
-        "free the space of old revisions; every key keeps its value",
+        "reclaim the space used by old revisions; current values are not affected",
         steps,
         is_safe=True,
         prevention=_who_should_compact(facts),
@@ -107,16 +107,21 @@ def free_space(facts: Facts) -> Repair | None:
     "quota-exceeded",
     QUOTA_EXCEEDED,
     ALARM_NOSPACE,
-    summary=lambda facts: "The database has reached its quota: etcd refuses new data",
+    summary=lambda facts: "The database has reached its quota, so etcd is rejecting new data",
 )
 def exceeded(facts: Facts, proof: Finding) -> Advice:
     """Compact and defragment. If that was just done, the keys themselves fill the database."""
     hashes = {} if isinstance(facts.hashes, Unknown) else facts.hashes
     is_compacted = bool(hashes) and all(hashed.compact_revision >= hashed.revision for hashed in hashes.values())
     if is_compacted and any(limit and in_use >= CRITICAL_SHARE * limit for _, _, in_use, limit in _sizes(facts)):
-        task = "the keys themselves fill the database: raise --quota-backend-bytes, or delete objects; then run doctor again"
+        task = (
+            "the current keys alone fill the database; increase --quota-backend-bytes or delete objects, then run "
+            "doctor again"
+        )
         return Decision(task, suggest(OWN, "sudo backstay keys live --sizes"))
-    task = advice("start all members first; then `sudo backstay doctor --fix` frees space and disarms the alarm")
+    task = advice(
+        "start all members first, then run `sudo backstay doctor --fix` to reclaim space and disarm the alarm"
+    )
     return free_space(facts) or Decision(task, suggest(OWN, "sudo backstay ctl endpoint status --cluster -w table"))
 
 
@@ -129,9 +134,9 @@ def _who_should_compact(facts: Facts) -> str:
     ):
         return ""
     if (kept := facts.flags.get("auto-compaction-retention", "0")) != "0":
-        return f"lower --auto-compaction-retention (now {kept}) or raise --quota-backend-bytes on each member"
+        return f"reduce --auto-compaction-retention (currently {kept}) or increase --quota-backend-bytes on each member"
     return (
-        "unless Kubernetes uses this etcd, nothing compacts it, and its database grows with every write: set "
+        "unless Kubernetes uses this etcd, it is never compacted and its database grows with every write; set "
         "--auto-compaction-retention=1h on each member"
     )
 
@@ -159,7 +164,7 @@ def _forecast_by_samples(facts: Facts) -> Iterator[Finding]:
         if trend := forecast([(sample.time, sample.free_quota[member]) for sample in samples]):
             yield QUOTA_FORECAST.at(
                 "the database",
-                f"{size_text(free[member])} of its quota are left; {trend}",
+                f"{size_text(free[member])} of its quota remains; {trend}",
                 remedy=advice(QUOTA_LOW.remedy),
             )
 
@@ -175,7 +180,5 @@ def _forecast_by_backups(facts: Facts) -> Iterator[Finding]:
         and grown > 0
         and 0 <= (left := (limit - files[-1].size) / (grown / days)) < FORECAST_DAYS
     ):
-        evidence = (
-            f"the backups grew by {size_text(grown)} in {days:.1f} days; the quota is reached in about {left:.1f} days"
-        )
+        evidence = f"the backups grew by {size_text(grown)} in {days:.1f} days; the quota will be reached in about {left:.1f} days"
         yield QUOTA_FORECAST.at(f"backups in {files[-1].path.parent}", evidence)

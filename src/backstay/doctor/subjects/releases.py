@@ -47,16 +47,16 @@ class Defect(NamedTuple):
     story: str
 
 
-_SKIPS_ENTRIES = "after a crash, one member can skip a write that the others have"
+_SKIPS_ENTRIES = "after a crash, one member can skip a write that the others have applied"
 _LOSES_WRITE = "a single-member cluster can lose an acknowledged write in a crash"
-_DEFRAGMENTS_BADLY = "after a crash during defragmentation, the members can hold different data"
-_GOES_BACK = "after a crash during a compaction, the revision can go back"
+_DEFRAGMENTS_BADLY = "a crash during defragmentation can leave the members with inconsistent data"
+_GOES_BACK = "a crash during compaction can cause the revision to decrease"
 _KEEPS_LEARNERS = "a promoted learner remains a learner on disk, which blocks the upgrade to 3.6"
-_APPLIES_HALF = "a part of a transaction can be applied when the rest fails"
-_DEFRAGMENTS_WHILE_RECEIVING = "a defragmentation while a snapshot arrives from the leader can corrupt the data"
-_KEEPS_REMOVED = "removed members stay on disk, and return with the upgrade to 3.6"
-_TOO_OLD_FOR_3_6 = "an upgrade from this release to 3.6 is not safe"
-_TOO_OLD_FOR_3_7 = "an upgrade from this release to 3.7 is not safe"
+_APPLIES_HALF = "a failed transaction can be partially applied"
+_DEFRAGMENTS_WHILE_RECEIVING = "defragmenting while receiving a snapshot from the leader can corrupt the data"
+_KEEPS_REMOVED = "removed members remain on disk and reappear after upgrading to 3.6"
+_TOO_OLD_FOR_3_6 = "upgrading from this release to 3.6 is not safe"
+_TOO_OLD_FOR_3_7 = "upgrading from this release to 3.7 is not safe"
 DEFECTS = (
     Defect((3, 5, 0), (3, 5, 3), RELEASE_LOSES_DATA, _SKIPS_ENTRIES),
     Defect((3, 5, 0), (3, 5, 5), RELEASE_LOSES_DATA, _LOSES_WRITE),
@@ -76,18 +76,18 @@ DEFECTS = (
 )
 """From the changelogs and upgrade guides of etcd's makers."""
 
-_FIND_RELEASE = "find out which release of etcd runs, and upgrade only to the next minor version"
-_CHANGE_FLAG = "when you upgrade, delete this flag from etcd's manifest or unit, or use its new name"
+_FIND_RELEASE = "check which etcd version is running, and upgrade only to the next minor version"
+_CHANGE_FLAG = "when you upgrade, remove this flag from the etcd manifest or unit, or use its new name"
 _WHILE_ETCD_RUNS = {
     V2_CONTENT.code: V2_CONTENT_AHEAD.remedy,
-    V2_REQUESTS.code: "before the upgrade, run etcd 3.5 without --enable-v2 until every member has written a raft snapshot (its "
-    'log then says "saved snapshot"; a low --snapshot-count brings that about sooner)',
-    DATA_NEWER.code: "choose the release that has written the data, or a later one; to go back by one minor version, first "
-    "run `backstay ctl downgrade enable VERSION`",
-    LOG_TOO_OLD.code: "before the upgrade, run etcd 3.6 until each member has written a raft snapshot (its log then says "
-    '"saved snapshot")',
-    LEARNERS_KEPT.code: "before the upgrade, run every member once with etcd 3.5.24 or a later 3.5 release, which corrects "
-    "the list",
+    V2_REQUESTS.code: "before upgrading, run etcd 3.5 without --enable-v2 until every member has written a Raft snapshot (logged "
+    'as "saved snapshot"; lower --snapshot-count to trigger one sooner)',
+    DATA_NEWER.code: "use the version that wrote the data or a later one; to downgrade by one minor version, first run `backstay "
+    "ctl downgrade enable VERSION`",
+    LOG_TOO_OLD.code: 'before upgrading, run etcd 3.6 until every member has written a Raft snapshot (logged as "saved snapshot")',
+    LEARNERS_KEPT.code: (
+        "before upgrading, start every member once on etcd 3.5.24 or a later 3.5 release, which repairs the member list"
+    ),
 }
 """The next steps for data that the wanted release refuses, by the code of the finding.
 
@@ -95,7 +95,7 @@ They replace the usual next steps of these findings, which are for an etcd that 
 """
 
 
-@check("releases", "known-bad releases of etcd")
+@check("releases", "etcd releases with known bugs")
 def releases(facts: Facts) -> Iterator[Finding]:
     """One finding for each release that a member runs; if none answers, for the release in the name of the image."""
     running = (
@@ -112,12 +112,12 @@ def releases(facts: Facts) -> Iterator[Finding]:
             fixed = ".".join(map(str, max(defect.fixed for defect in defects)))
             yield defects[0].kind.at(subject, f"etcd {text}: {defects[0].story}{more} (fixed in {fixed})")
         if version[:2] < OLDEST_SUPPORTED:
-            yield RELEASE_UNSUPPORTED.at(subject, f"etcd {text} gets no more fixes")
+            yield RELEASE_UNSUPPORTED.at(subject, f"etcd {text} no longer receives fixes")
     if len(set(running.values())) > 1:
         yield RELEASE_MIXED.at("the cluster", "; ".join(f"{subject}: {text}" for subject, text in running.items()))
 
 
-@check("data-releases", "data that another release of etcd has written")
+@check("data-releases", "data written by a different etcd version")
 def data_releases(facts: Facts) -> Iterator[Finding]:
     """Report data that the release on this host refuses. If etcd runs, report data that the next release will refuse."""
     if (minor := minor_of(facts.release)) is None or isinstance(history := facts.history, Unknown):
@@ -125,35 +125,33 @@ def data_releases(facts: Facts) -> Iterator[Finding]:
     if not facts.serves and facts.own_answer is None:
         yield from _refused_by(minor, history, str(facts.data_dir))
     elif history.v2_keys and minor < (3, 6):
-        yield V2_CONTENT_AHEAD.at(str(facts.data_dir), f"v2 keys below {', '.join(history.v2_keys)}")
+        yield V2_CONTENT_AHEAD.at(str(facts.data_dir), f"v2 keys under {', '.join(history.v2_keys)}")
 
 
-@check("upgrade", "what the next release refuses (only with --before-upgrade)")
+@check("upgrade", "anything that blocks the next upgrade (only with --before-upgrade)")
 def upgrade(facts: Facts) -> Iterator[Finding]:
     """Report nothing unless the user has named a release. Whatever could not be checked is a warning."""
     etcd, present, history = facts.installation, minor_of(facts.release), facts.history
     if (wanted := minor_of(facts.upgrade_to)) is None:
         return
     if facts.data_dir is None or facts.unreadable:
-        yield _not_checked("etcd's data and its write-ahead log", "doctor cannot read them here")
+        yield _not_checked("the etcd data and WAL", "doctor cannot read them on this host")
     elif why := history.why if isinstance(history, Unknown) else history.unread:
         yield _not_checked(f"the data in {facts.data_dir}", why)
     if etcd is None or etcd.data_dir is None:
-        yield _not_checked(
-            "the flags and the present release of etcd", "doctor has not examined an installation of etcd"
-        )
+        yield _not_checked("the etcd flags and current version", "doctor did not inspect an etcd installation")
     elif present is None:
-        why = "neither the name of etcd's image nor its program shows the release"
-        yield _not_checked("the present release of etcd", why, _FIND_RELEASE)
+        why = "the version could not be determined from the etcd image name or binary"
+        yield _not_checked("the current etcd version", why, _FIND_RELEASE)
     elif wanted[0] == present[0] and wanted[1] > present[1] + 1:
         yield MINOR_SKIPPED.at(
             "the upgrade",
-            f"etcd {facts.release} runs here, and {facts.upgrade_to} is not the next minor version after it",
+            f"this host runs etcd {facts.release}, and {facts.upgrade_to} is not the next minor version",
         )
     if etcd is not None:
         for name, why in missing_in(facts.upgrade_to, etcd.typed):
             yield FLAG_UNKNOWN.at(
-                str(etcd.found_in), f"etcd {facts.upgrade_to} has no --{name}: {why}", remedy=_CHANGE_FLAG
+                str(etcd.found_in), f"etcd {facts.upgrade_to} does not support --{name}: {why}", remedy=_CHANGE_FLAG
             )
     for found in () if isinstance(history, Unknown) else _refused_by(wanted, history, str(facts.data_dir)):
         yield replace(found, remedy=_WHILE_ETCD_RUNS[found.code])
@@ -178,33 +176,37 @@ def _outdated_members(history: History, facts: Facts) -> Iterator[Finding]:
     running = {member.member_id for member in facts.live.members} if facts.live is not None else set()
     urls = [url for member in history.members for url in set(member.peer_urls)]
     if running and (former := stored - running):
-        evidence = f"the database lists {', '.join(sorted(map(hex_id, former)))}, and the running cluster does not"
+        evidence = f"the database lists {', '.join(sorted(map(hex_id, former)))}, but the running cluster does not"
         yield MEMBERS_KEPT.at(str(facts.data_dir), evidence)
     elif doubled := [url for url in urls if urls.count(url) > 1]:
         yield MEMBERS_KEPT.at(str(facts.data_dir), f"the database lists two members at {doubled[0]}")
 
 
 def _not_checked(subject: str, why: str, remedy: str = "") -> Finding:
-    remedy = remedy or "run this command with sudo on each host where etcd runs"
+    remedy = remedy or "run this command with sudo on each etcd host"
     return replace(CHECK_NOT_RUN.at(subject, why, remedy=remedy), severity=Severity.WARNING)
 
 
 def _refused_by(minor: Minor, history: History, where: str) -> Iterator[Finding]:
     name = f"etcd {minor[0]}.{minor[1]}"
     if history.v2_keys and minor == (3, 6):  # etcd 3.7 does not read v2 keys, so it starts
-        yield V2_CONTENT.at(where, f"the data has v2 keys below {', '.join(history.v2_keys)}, and {name} refuses them")
+        yield V2_CONTENT.at(
+            where, f"the data contains v2 keys under {', '.join(history.v2_keys)}, which {name} rejects"
+        )
     if history.v2_entry and minor == (3, 6):
-        yield V2_REQUESTS.at(where, f"log entry {history.v2_entry} is a request of the v2 API, and {name} refuses it")
+        yield V2_REQUESTS.at(where, f"WAL entry {history.v2_entry} is a v2 API request, which {name} rejects")
     written = max(filter(None, map(minor_of, (history.storage_version, history.cluster_version))), default=minor)
     if written > minor:
-        yield DATA_NEWER.at(where, f"etcd {written[0]}.{written[1]} has written the data, and {name} cannot read it")
+        yield DATA_NEWER.at(
+            where, f"the data was written by etcd {written[0]}.{written[1]} and cannot be read by {name}"
+        )
     if history.old_entry and minor >= (3, 7):
         yield LOG_TOO_OLD.at(
-            where, f"log entry {history.old_entry} has the format of etcd 3.5, and {name} cannot read it"
+            where, f"WAL entry {history.old_entry} is in the etcd 3.5 format, which {name} cannot read"
         )
     if len(history.learners) > MOST_LEARNERS and minor >= (3, 6):
         yield LEARNERS_KEPT.at(
-            where, f"the data lists the learners {', '.join(history.learners)}, and {name} allows only one"
+            where, f"the data lists {', '.join(history.learners)} as learners, but {name} allows only one"
         )
 
 
@@ -215,10 +217,8 @@ def other_release(facts: Facts, proof: Finding) -> Advice:
         return service.by_hand(facts, proof)
     if not facts.peers:
         return recovery.restore_alone(facts)
-    wanted = "etcd 3.5.24 or later" if proof.code == LEARNERS_KEPT.code else "the release that ran here before"
-    return service.by_hand(
-        facts, replace(proof, remedy=f"let this host run {wanted} again, in its image or its program")
-    )
+    wanted = "etcd 3.5.24 or later" if proof.code == LEARNERS_KEPT.code else "the version that it ran before"
+    return service.by_hand(facts, replace(proof, remedy=f"switch this host's etcd image or binary back to {wanted}"))
 
 
 release_apart = rule(Link.MEMBER, "wrong-release", RELEASE_APART)(service.by_hand)

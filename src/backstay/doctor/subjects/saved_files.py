@@ -36,7 +36,7 @@ _IDENTITY = Command(" --identity operator.key")
 _WHERE_IS_THE_KEY = "replace operator.key with the path of your private key or recovery kit"
 
 
-@check("saved-files", "control-plane files that are missing since the last backup")
+@check("saved-files", "control-plane files that have gone missing since the last backup")
 def saved_files(facts: Facts) -> Iterator[Finding]:
     """Report the missing files, unless no backup contains them: then the findings of the other checks apply."""
     if missing := _missing(facts):
@@ -75,11 +75,11 @@ def _role(facts: Facts, proof: Finding) -> Role:
 
 
 def _summary(facts: Facts) -> str:
-    summary = "This host has lost files that the control plane needs"
+    summary = "Required control-plane files are missing from this host"
     if isinstance(facts.backup_with_files, SavedBackup):
-        summary += f". The backup {facts.backup_with_files} contains them"
+        summary += f". Backup {facts.backup_with_files} contains them"
     if _has_no_control_plane(facts) and (stores := known(facts.other_stores)):
-        summary += f", and etcd's data is still in {stores[0].directory}"
+        summary += f", and the etcd data is still in {stores[0].directory}"
     return summary
 
 
@@ -110,14 +110,15 @@ def _advise(facts: Facts, proof: Finding) -> Advice:
         return fix_with_identity(_cause(facts))
     if (pair := next(_mismatched_pairs(backup, facts), None)) is not None:
         return Decision(
-            f"the saved {pair[0]} does not match {pair[1]}, which was replaced after the backup. Issue a new certificate and "
-            "private key, for example with `kubeadm certs renew`, or copy a shared file from another control-plane host"
+            f"the backed-up {pair[0]} does not match {pair[1]}, which was replaced after the backup. Issue a new "
+            "certificate and private key, for example with `kubeadm certs renew`, or copy a shared file from another "
+            "control-plane host"
         )
     try:
         restored = list(_restore_steps(backup, facts))
     except ValueError:  # the manifest has a form in which etcd's flags cannot be changed
         return suggest(OWN, "sudo backstay recover")
-    return Repair(f"restore the missing files from the backup {backup}", (*restored, *_restart_steps(facts)))
+    return Repair(f"restore the missing files from backup {backup}", (*restored, *_restart_steps(facts)))
 
 
 def _mismatched_pairs(backup: SavedBackup, facts: Facts) -> Iterator[tuple[str, str]]:

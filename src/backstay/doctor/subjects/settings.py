@@ -39,7 +39,7 @@ _DISCOVERY = frozenset({"discovery", "discovery-token", "discovery-srv"})
 _GATES = "feature-gates"
 
 
-@check("settings", "flags, variables and the settings file of etcd")
+@check("settings", "etcd flags, environment variables and configuration file")
 def settings(facts: Facts) -> Iterator[Finding]:
     """Check the settings of this host's etcd, but not those that k3s writes. An etcd that serves has accepted them."""
     etcd = facts.installation
@@ -56,7 +56,7 @@ def settings(facts: Facts) -> Iterator[Finding]:
         yield OWN_NAME_MISSING.at(where, str(unlisted))
     for name in sorted(_DISCOVERY & etcd.flags.keys()) if facts.has_no_data else ():
         own = f"{etcd.name}={etcd.flags.get(ADVERTISED, DEFAULT_PEER_URL)}"
-        evidence = f"--{name}={etcd.flags[name]} gives no list of members; --initial-cluster={own},... would"
+        evidence = f"--{name}={etcd.flags[name]} does not return a member list; use --initial-cluster={own},... instead"
         yield DISCOVERY_FAILED.at(where, evidence)
 
 
@@ -83,7 +83,7 @@ def unreadable(facts: Facts, proof: Finding) -> Advice:
     FLAG_SET_TWICE,
     FLAG_UNKNOWN,
     FLAG_INVALID,
-    summary=lambda facts: "etcd refuses its settings, and ends at once",
+    summary=lambda facts: "etcd exits immediately because its configuration is invalid",
 )
 def refused(facts: Facts, proof: Finding) -> Advice:
     """Correct every setting whose right value this host shows."""
@@ -100,7 +100,7 @@ def refused(facts: Facts, proof: Finding) -> Advice:
         _add_certificates(draft)
         return bool(draft.steps)
 
-    return service.repair(facts, proof, "correct etcd's settings", edit=edit)
+    return service.repair(facts, proof, "fix the etcd configuration", edit=edit)
 
 
 @rule(Link.MEMBER, "settings-wrong", OWN_NAME_MISSING, DISCOVERY_FAILED)
@@ -109,11 +109,11 @@ def cannot_begin(facts: Facts, proof: Finding) -> Advice:
     mistake = _membership_mistake(facts)
     changes = {mistake.name: mistake.right} if mistake is not None and mistake.right else {}
     if facts.is_new:
-        return service.repair(facts, proof, "correct etcd's settings", settings=changes)
+        return service.repair(facts, proof, "fix the etcd configuration", settings=changes)
     if "name" in changes and facts.serving_peers and facts.installation is not None and not facts.is_pod:
         draft = Draft(facts.root, facts.installation)  # `recover` cannot join under the name of another member
         if draft.change(changes):
-            return Repair("give this member its own name, but do not start it yet", draft.steps)
+            return Repair("give this member the correct name without starting it", draft.steps)
     return recovery.restore(facts)
 
 
@@ -164,7 +164,7 @@ def _drop_stray_word(draft: Draft) -> None:
             pattern, new = rf" *{re.escape(word)}.*", ""
         else:
             return
-        draft.substitute(f"remove `{word}` from etcd's flags", pattern, new, lambda after: not after.strays)
+        draft.substitute(f"remove `{word}` from the etcd flags", pattern, new, lambda after: not after.strays)
 
 
 def _add_certificates(draft: Draft) -> None:

@@ -45,10 +45,10 @@ LINKS = {
     Cause.UNKNOWN: Link.QUORUM,
 }
 _SUMMARIES = {
-    Cause.CRASHES: "etcd on {} crashes again and again",
-    Cause.PROCESS: "The process of etcd on {} is paused, or gets too little processor time",
-    Cause.DISK: "The disk of {} is too slow for etcd",
-    Cause.REQUESTS: "Heavy requests slow etcd on {}",
+    Cause.CRASHES: "etcd on {} is crashing repeatedly",
+    Cause.PROCESS: "The etcd process on {} is being paused or is starved of CPU time",
+    Cause.DISK: "The disk on {} is too slow for etcd",
+    Cause.REQUESTS: "Expensive requests are slowing down etcd on {}",
     Cause.NETWORK: "The network between {} and the other members is slow",
     Cause.UNKNOWN: "unknown",
 }
@@ -58,14 +58,14 @@ _LOOKS = {
     Cause.NETWORK: suggest(READ_ONLY, "ss -tin"),
 }
 REMEDIES = {
-    Sign.RESTARTS: "find out what ends etcd: doctor shows it in the rows `supervisor` and `last end`",
-    Sign.OPEN_FILES: "restart the client that keeps so many connections open, or raise etcd's limit (LimitNOFILE=); near that "
-    "limit, etcd accepts no connection",
+    Sign.RESTARTS: "find out what is stopping etcd: see the `supervisor` and `last end` rows of the doctor output",
+    Sign.OPEN_FILES: "restart the client that is holding so many connections open, or increase etcd's open file limit "
+    "(LimitNOFILE=); etcd stops accepting connections near that limit",
 }
 """What helps against a symptom, whatever its cause."""
 
 
-@check("stalls", "stalls, elections and crashes of an etcd that serves")
+@check("stalls", "stalls, elections and crashes of a running etcd")
 def stalls(facts: Facts) -> Iterator[Finding]:
     """A warning for what goes on or repeats itself, and a note for what is over."""
     return map(finding_of, find_ailments(facts.vitals))
@@ -98,7 +98,7 @@ def _rule_for(cause: Cause) -> Rule:
         if (member := ailment(facts).member) is None:
             look = next((look_at(own, cause) for own in facts.vitals if own.is_local), NO_COMMAND)
             if look and ailment(facts).sign is Sign.REQUESTS and not facts.sync_seconds and facts.examined_hosts == 1:
-                look = suggest(OWN, "sudo backstay doctor --probe", note="the next command measures the disk")
+                look = suggest(OWN, "sudo backstay doctor --probe", note="the command below measures disk latency")
             return Decision(advice("{}{}", recovery.doctor_first(facts), proof.remedy), look)
         look = look_at(member, cause)
         if member.is_local or is_loopback(member.host):

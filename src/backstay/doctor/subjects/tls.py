@@ -54,7 +54,7 @@ _RECOVERY_KUBECONFIG = (
 )
 
 
-@check("certificates", "certificates, keys and authorities")
+@check("certificates", "certificates, private keys and CAs")
 def certificates(facts: Facts) -> Iterator[Finding]:
     """Check every certificate that was found."""
     for certificate in facts.certificates:
@@ -69,9 +69,11 @@ def certificates(facts: Facts) -> Iterator[Finding]:
         yield PEER_CERTIFICATE_WRONG.at(host_of(failed.url), f"its peer certificate at {failed.url}: {failed.why}")
     if (of_kubelet := facts.expired_kubelet_certificate) is not None:
         until = f"valid until {of_kubelet.certificate.not_valid_after_utc:%Y-%m-%d %H:%M} UTC"
-        yield CERTIFICATE_EXPIRED.at(f"client certificate of the kubelet {of_kubelet.path}", until)
+        yield CERTIFICATE_EXPIRED.at(f"kubelet client certificate {of_kubelet.path}", until)
     if (authority := _unloaded_authority(facts)) is not None:
-        yield AUTHORITY_NOT_LOADED.at(str(authority), "it has changed since etcd started, and all certificates fit it")
+        yield AUTHORITY_NOT_LOADED.at(
+            str(authority), "the CA file has changed since etcd started, and all certificates are valid for the new CA"
+        )
     if facts.outdated_pods:
         yield CERTIFICATE_NOT_LOADED.at(", ".join(facts.outdated_pods), "started before the certificates were renewed")
 
@@ -97,11 +99,11 @@ def _unloaded_authority(facts: Facts) -> Path | None:
     return next((path for path in authorities if path in facts.newer_files), None)
 
 
-@check("clock", "synchronization of the clock")
+@check("clock", "clock synchronisation")
 def clock(facts: Facts) -> Iterator[Finding]:
     """Check whether the kernel considers its clock synchronized."""
     if facts.clock is not None and facts.clock.is_synchronized is False:
-        yield CLOCK_UNSYNCHRONIZED.at("this host", "the kernel reports that its clock is not synchronized")
+        yield CLOCK_UNSYNCHRONIZED.at("this host", "the kernel reports that the clock is not synchronised")
 
 
 def are_valid(facts: Facts) -> bool:
@@ -142,9 +144,7 @@ def _dates(certificate: CertificateFile, subject: str, now: datetime) -> Iterato
         yield CERTIFICATE_EXPIRED.at(subject, f"{until}, {counted(-left.days - 1, 'day')} ago")
     elif now < certificate.not_before:
         begins, here = f"{certificate.not_before:%Y-%m-%d %H:%M}", f"{now:%Y-%m-%d %H:%M}"
-        yield CERTIFICATE_NOT_YET_VALID.at(
-            subject, f"valid from {begins} UTC, but the clock of this host says {here} UTC"
-        )
+        yield CERTIFICATE_NOT_YET_VALID.at(subject, f"valid from {begins} UTC, but the time on this host is {here} UTC")
     elif left <= URGENT:
         yield CERTIFICATE_EXPIRES_NOW.at(subject, f"{until}, {counted(left.days, 'day')} left")
     elif left <= SOON:
@@ -159,7 +159,7 @@ def _fit(certificate: CertificateFile, subject: str) -> Iterator[Finding]:
     if certificate.is_issued_by_authority is False:
         yield CERTIFICATE_ISSUER.at(subject, f"not signed by the CA in {certificate.authority}")
     if certificate.key_fits is False:
-        yield CERTIFICATE_KEY.at(subject, "the private key belongs to another certificate")
+        yield CERTIFICATE_KEY.at(subject, "the private key belongs to a different certificate")
     if certificate.key_problem:
         yield CERTIFICATE_UNREADABLE.at(f"private key {certificate.key}", certificate.key_problem)
 
@@ -173,11 +173,11 @@ def _lacks_client_usage(certificate: CertificateFile, facts: Facts) -> bool:
 def expired(facts: Facts, proof: Finding) -> Advice:
     """Renew the certificates with the program that has issued them, or else with the CA on this host."""
     if facts.server is not None:
-        why = f"{facts.server.program} renews what has expired when it starts"
+        why = f"{facts.server.program} renews expired certificates on startup"
         return fragment("{}", control(facts.services, "restart", facts.server.unit), note=why)
     if facts.kind is InstallationKind.OPENSHIFT:
         look = suggest(READ_ONLY, "sudo env KUBECONFIG={} oc get csr", _RECOVERY_KUBECONFIG)
-        return Decision("approve the pending certificate requests of the nodes", look)
+        return Decision("approve the nodes' pending certificate signing requests", look)
     outdated = [found for found in facts.certificates if found.not_after is not None and found.not_after <= facts.now]
     if not outdated and facts.expired_kubelet_certificate is not None:
         return _renew_for_kubelet(facts, facts.expired_kubelet_certificate)
@@ -191,7 +191,7 @@ def expired(facts: Facts, proof: Finding) -> Advice:
             else []
         )
         then = advice(
-            "{}after the command below, run `sudo backstay doctor --fix`, which restarts the static pods",
+            "{}run the command below, then run `sudo backstay doctor --fix` to restart the static pods",
             "on each host, " if facts.peers else "",
         )
         return suggest(ROUTINE, "sudo kubeadm certs renew all{}", options("--cert-dir", elsewhere), note=then)
@@ -223,7 +223,8 @@ def wrong(facts: Facts, proof: Finding) -> Advice:
     authority = facts.installation.paths.get("peer-trusted-ca-file") if facts.installation is not None else None
     if not broken and authority is not None:
         task = (
-            "run this and doctor on each host: all members must trust the same CA, and have valid certificates from it"
+            "run doctor and the command below on each host; all members must trust the same CA and have valid "
+            "certificates signed by it"
         )
         return Decision(task, suggest(READ_ONLY, "sudo openssl x509 -noout -fingerprint -sha256 -in {}", authority))
     return _signed_again(facts, proof, broken)
@@ -233,7 +234,7 @@ def wrong(facts: Facts, proof: Finding) -> Advice:
 def of_peer(facts: Facts, proof: Finding) -> Advice:
     """Nothing on this host has to change."""
     known = [proof.subject] if proof.subject != _SOME_HOST else [peer.host for peer in facts.peers if peer.listens]
-    task = f"correct the certificate on {proof.subject}; doctor shows how on that host"
+    task = f"fix the certificate on {proof.subject}; run doctor on that host for instructions"
     return Decision(task, service.doctor_on(next(iter(known), ""), facts))
 
 
@@ -248,7 +249,7 @@ def refused(facts: Facts, proof: Finding) -> Advice:
 @rule(Link.PROCESS, "certificate-not-loaded", CERTIFICATE_NOT_LOADED, role=Role.RISK)
 def not_loaded(facts: Facts, proof: Finding) -> Advice:
     """Restart the pods, etcd first."""
-    return Repair("restart the static pods of the control plane", _restarts_of_outdated_pods(facts))
+    return Repair("restart the control-plane static pods", _restarts_of_outdated_pods(facts))
 
 
 not_loaded_by_api_server = rule(
@@ -270,14 +271,13 @@ def _renew_for_kubelet(facts: Facts, expired: ClientCertificate) -> Advice:
     """`kubeadm certs renew` leaves this certificate to the kubelet, which can renew it only while it is valid."""
     if not can_renew(HostFiles(facts.root), expired):
         task = (
-            "give the kubelet a new kubeconfig, and restart it: `kubeadm kubeconfig user --org system:nodes --client-name "
-            "system:node:NODE` prints one on a host with the key of the CA. Until then, do not stop a static pod"
+            "give the kubelet a new kubeconfig and restart it. To generate one, run `kubeadm kubeconfig user --org "
+            "system:nodes --client-name system:node:NODE` on a host that has the CA private key. Until then, do not "
+            "stop any static pods"
         )
         return Decision(task, service.kubelet_log(facts))
     restarts = _restarts_of_outdated_pods(facts)
-    title = "renew the kubelet's certificate" + (
-        ", then restart the static pods of the control plane" if restarts else ""
-    )
+    title = "renew the kubelet's certificate" + (", then restart the control-plane static pods" if restarts else "")
     return Repair(title, (RenewKubeletCertificate(), *restarts))
 
 
@@ -307,8 +307,8 @@ def _signed_again(facts: Facts, proof: Finding, broken: list[CertificateFile], *
     authority = next((found.authority for found in broken if found.authority is not None), None)
     if authority is not None and facts.server is None and facts.kind is not InstallationKind.OPENSHIFT:
         task = advice(
-            "the private key of the CA is not beside {}. Copy it there as {}, run `sudo backstay doctor --fix`, and "
-            "delete the copy; or sign new certificates on the host that has it",
+            "the CA private key is not in the same directory as {}. Copy it there as {}, run `sudo backstay doctor "
+            "--fix` and delete the copy, or sign new certificates on the host that has the key",
             authority,
             authority.with_suffix(".key").name,
         )

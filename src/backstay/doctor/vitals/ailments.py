@@ -124,11 +124,13 @@ def _starved_process(member: Vitals, members: Sequence[Vitals]) -> Ailment | Non
     late = [beat for beat in late if not any(overlap(beat, sync) for sync in syncs)]
     late = list({round(beat.time): beat for beat in late}.values())  # a leader logs one line for each follower
     if len(seen.pauses) > 1 and sum(seen.pauses) >= max(_PAUSED_SECONDS, _CONTRAST * elsewhere):
-        evidence = f"it stood still {len(seen.pauses)} times while doctor watched, for up to {max(seen.pauses):.1f} s"
+        evidence = f"it stalled {len(seen.pauses)} times during the check, for up to {max(seen.pauses):.1f} s"
     elif seen.processor_wait >= _STARVED_WAIT and mean(seen.answers) >= _STARVED_ANSWER_SECONDS:
-        evidence = f"it waits for a processor most of the time, and needs {mean(seen.answers):.1f} s for any answer"
+        evidence = (
+            f"it spends most of its time waiting for CPU and takes {mean(seen.answers):.1f} s on average to respond"
+        )
     elif late and _slow_disk(member, members) is None:
-        evidence = f"{events_text(late, 'pause')}, without a slow sync"
+        evidence = f"{events_text(late, 'pause')}; not explained by a slow fsync"
         course = course_of_events(late, member.now, members)
     else:
         return None
@@ -142,17 +144,17 @@ def _slow_disk(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
     proofs = []
     course = course_of_events(logged, member.now, members)
     if (watched := member.observation.period) is not None and slow_syncs(watched.gain):
-        proofs, course = [f"{slow_syncs(watched.gain)} while doctor watched"], Course.OBSERVED
+        proofs, course = [f"{slow_syncs(watched.gain)} during the check"], Course.OBSERVED
     elif slow:
         proofs = [f"{slow_syncs(slow[-1].gain)} {period_text(slow[-1])}"]
         course = max(course, course_of_periods(slow, member))
     elif len(logged) < 2 and not _stalls_in_turn(member, members):
         return None
     if logged:
-        proofs.append(f"its log has {events_text(logged, 'slow sync')}")
+        proofs.append(f"its log shows {events_text(logged, 'slow fsync')}")
     if (shared := _stalls_in_turn(member, members)) is not None and shared > course:
         total = sum(stalled_syncs(one, members) for one in members)
-        proofs.append(f"the members had {total} syncs of over 1 s in the last hour")
+        proofs.append(f"{total} fsyncs across all members took over 1 s in the last hour")
         course = shared
     evidence = "; ".join(proofs) + backups_during(logged[-1:], slow[-1:], members)
     return Ailment(cause=Cause.DISK, member=member, evidence=evidence, course=course)
@@ -219,7 +221,9 @@ def _slow_network(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
     if member.reads_slowly and seen.period is not None and not _may_wait_for_disk(seen.read_seconds, seen.period.gain):
         elsewhere = max(other.observation.read_seconds for other in others)
         if min(seen.reads) >= max(seen.read_seconds / 2, _CONTRAST * elsewhere):
-            evidence = f"it answers at once, but needs {seen.read_seconds:.1f} s to ask the leader; the others do not"
+            evidence = (
+                f"it responds immediately but takes {seen.read_seconds:.1f} s to query the leader, unlike the others"
+            )
             return Ailment(cause=Cause.NETWORK, member=member, evidence=evidence, course=Course.OBSERVED)
     own = [_slow_round_trips(*link) for other in others for link in ((member, other), (other, member))]
     between_others = max(_slow_round_trips(one, other) for one in others for other in others)
@@ -228,7 +232,7 @@ def _slow_network(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
     course = course_of_events(member.events(EventKind.SLOW_REQUEST), member.now, members)
     if member.reads_slowly:
         course = max(course, Course.JUST_NOW)
-    evidence = f"{sum(own)} round trips to and from it took over 0.2 s, unlike those between the others"
+    evidence = f"{sum(own)} round trips to and from it took over 0.2 s, while the links between the other members were not affected"
     return Ailment(cause=Cause.NETWORK, member=member, evidence=evidence, course=course)
 
 

@@ -91,10 +91,10 @@ def backups_during(events: Sequence[Event], periods: Sequence[Period], members: 
         snapshots = member.events(EventKind.SNAPSHOT)
         sent = [one for one in snapshots if not any(period.start <= one.time <= period.end for period in catch_ups)]
         if any(0 <= event.time - one.time <= event.seconds + _EPISODE_GAP_SECONDS for event in events for one in sent):
-            return f", just after a backup of {member.name} began"
+            return f", just after a backup of {member.name} started"
         saving = [one for one in member.periods if one.has_backup and one.seconds <= _SHORT_PERIOD_SECONDS]
         if any(one.start <= period.start + period.seconds / 2 <= one.end for period in periods for one in saving):
-            return f"; a backup of {member.name} ran in these minutes"
+            return f"; a backup of {member.name} was running at the time"
     return ""
 
 

@@ -124,7 +124,7 @@ def forecast(room: Sequence[tuple[float, int]]) -> str:
             _FORESIGHT * lasted, FORECAST_SECONDS
         ):
             full, today = (datetime.fromtimestamp(time, UTC) for time in (now + seconds, now))
-            return f"at this rate it is full in about {age_text(full - today)}, on {moment_text(full, today)} UTC"
+            return f"at this rate it will be full in about {age_text(full - today)}, on {moment_text(full, today)} UTC"
     return ""
 
 

@@ -101,8 +101,12 @@ def restarts_of(member: Vitals, members: Sequence[Vitals]) -> Symptom | None:
         return None
     fact = counted(len(ends), "crash", "crashes") if ends == crashes else counted(len(ends), "restart")
     fact += f" in its log, last at {clock_text(ends[-1].time)}"
-    fact += f", and {member.log.restarts} restarts in all" if unlogged else ""
-    usual = "it ended without a message, as after SIGKILL or a power cut" if crashes else "a signal stopped it"
+    fact += f", and {member.log.restarts} restarts in total" if unlogged else ""
+    usual = (
+        "it exited without logging a message, which suggests SIGKILL or a power failure"
+        if crashes
+        else "it was stopped by a signal"
+    )
     reason = next((crash.detail for crash in reversed(crashes) if crash.detail), usual)
     return Symptom(Sign.RESTARTS, member.name, f"{fact}: {reason}", Course.REPEATED if is_loop else Course.OVER)
 
@@ -138,7 +142,7 @@ def _restarts_in_metrics(member: Vitals, members: Sequence[Vitals]) -> Symptom |
     losses = (sum(period.gain.disconnects.get(member.id, 0) for period in other.last_hour) for other in others)
     if member.log is None and (times := min(losses, default=0)) >= _MANY_RESTARTS:
         return Symptom(
-            Sign.RESTARTS, member.name, f"the others have lost their connections to it {times} times", Course.OVER
+            Sign.RESTARTS, member.name, f"the other members lost their connections to it {times} times", Course.OVER
         )
     return None
 
@@ -156,7 +160,7 @@ def _failed_start(member: Vitals) -> Symptom | None:
     return Symptom(
         Sign.RESTARTS,
         member.name,
-        f"an old process still answers, and a new one has failed: {fatal.words}",
+        f"an old process is still responding, and a new one failed to start: {fatal.words}",
         Course.JUST_NOW,
     )
 
@@ -174,7 +178,7 @@ def _open_files(member: Vitals) -> Symptom | None:
         or not 0 < min(_FULL_SHARE * reading.most_files, reading.most_files - _RESERVED_FILES) <= reading.open_files
     ):
         return None
-    fact = f"{reading.open_files:,} open files of at most {reading.most_files:,}"
+    fact = f"{reading.open_files:,} open files (limit {reading.most_files:,})"
     return Symptom(
         Sign.OPEN_FILES, member.name, ", with ".join(filter(None, (fact, member.main_client))), Course.OBSERVED
     )
@@ -189,12 +193,12 @@ def _present_delays(member: Vitals) -> Iterator[str]:
     if member.reads_slowly:
         yield f"reads take {seen.read_seconds:.1f} s"
     elif len(late) > 1:
-        yield f"doctor waited {len(late)} times for over a second"
+        yield f"{len(late)} of doctor's requests took over 1 s"
     if (period := seen.period) is None:
         return
     yield from filter(None, (slow_syncs(period.gain), _failures(period), _slowest_method(period)))
     if period.gain.slow_requests >= max(_MANY_SLOW_REQUESTS, _BAD_SHARE * sum(period.gain.requests.values())):
-        yield f"{period.gain.slow_requests} requests were slow within {period.seconds:.0f} s"
+        yield f"{period.gain.slow_requests} slow requests in {period.seconds:.0f} s"
 
 
 def slow_syncs(gain: Counters) -> str:
@@ -207,9 +211,9 @@ def slow_syncs(gain: Counters) -> str:
     )
     for slow, seconds, number, share in limits:
         if slow >= max(number, share * gain.syncs):
-            return f"{slow} of {gain.syncs} syncs took over {seconds} s"
+            return f"{slow} of {gain.syncs} fsyncs took over {seconds} s"
     if gain.commits_over_1s - gain.defragmentations - gain.snapshots > REPEATS:
-        return f"{gain.commits_over_1s} commits of the database took over 1 s"
+        return f"{gain.commits_over_1s} database commits took over 1 s"
     return ""
 
 
@@ -220,7 +224,7 @@ def _slowest_method(period: Period) -> str:
     if not method or seconds[method] < STALL_SECONDS:
         return ""
     if method not in answered:
-        return f"no {method} request was answered in {period.seconds:.0f} s"
+        return f"no {method} requests completed in {period.seconds:.0f} s"
     return f"{method} requests take about {seconds[method]:.0f} s"
 
 
@@ -246,7 +250,7 @@ def _counted_failures(member: Vitals, settled: float) -> Symptom | None:
 def _long_pause(member: Vitals) -> Symptom | None:
     if (pause := max(member.observation.pauses, default=0)) < 2 * STALL_SECONDS:
         return None
-    return Symptom(Sign.REQUESTS, member.name, f"it left doctor waiting for {pause:.1f} s", Course.OVER)
+    return Symptom(Sign.REQUESTS, member.name, f"it took {pause:.1f} s to respond to doctor", Course.OVER)
 
 
 def _logged_delays(member: Vitals, members: Sequence[Vitals], settled: float) -> Symptom | None:
@@ -262,7 +266,7 @@ def _logged_delays(member: Vitals, members: Sequence[Vitals], settled: float) ->
         course = Course.OVER
     else:
         return None
-    fact = events_text(stalls, "stalled request or sync", "stalled requests or syncs")
+    fact = events_text(stalls, "stalled request or fsync", "stalled requests or fsyncs")
     if named := [event for event in stalls if event.method or event.detail]:
         slowest = max(named, key=lambda event: event.seconds)
         fact += f" (slowest: {slowest.method or slowest.detail})"

@@ -62,8 +62,8 @@ def cluster_node(files: HostFiles) -> str:
 def hint_about_node(name: str) -> tuple[str, str]:
     """Why a host with this `cluster_node` has no etcd, and the next step."""
     return (
-        f"etcd runs inside the container {name}, which is a node of kind or minikube",
-        "copy backstay's .tar.gz into that container, and run it there: see docs/guide/distributions.md#kind-and-minikube",
+        f"etcd is running inside container {name}, which is a kind or minikube node",
+        "copy the backstay .tar.gz into that container and run it there; see docs/guide/distributions.md#kind-and-minikube",
     )
 
 
@@ -155,9 +155,9 @@ def read_container(files: HostFiles, host_path: str) -> Installation:
 
 def _why_removed(settings: Mapping[str, object], created: Mapping[str, object]) -> str:
     if created.get("AutoRemove"):
-        return "docker deletes this container when it stops (--rm)"
+        return "Docker deletes this container when it stops (--rm)"
     if _OF_SWARM in mapping_of(mapping_of(settings.get("Config")).get("Labels")):
-        return "swarm replaces this container when it stops"
+        return "Docker Swarm replaces this container when it stops"
     return ""
 
 
@@ -171,7 +171,7 @@ def _stop_problem(
         if mount.get("Type") == "volume" and etcd.data_dir and etcd.data_dir.is_relative_to(files.path(source)):
             device = _volume_options(files, mount).get("MountDevice")
             if mount.get("Driver", "local") != "local" or device not in (None, "", source):
-                return f"docker unmounts the volume {mount.get('Name')} when this container stops"
+                return f"Docker unmounts volume {mount.get('Name')} when this container stops"
     return ""
 
 

@@ -121,7 +121,7 @@ def of_yaml(content: bytes | str) -> dict[str, str]:
     """The flags in a file for --config-file. Raises `ValueError` if it is not such a file."""
     settings = load_yaml(content)
     if not isinstance(settings, Mapping):
-        raise ValueError("the file contains no settings of etcd")
+        raise ValueError("the file does not contain any etcd settings")
     flags: dict[str, str] = {}
     for name, value in settings.items():
         prefix = _TRANSPORTS.get(str(name))

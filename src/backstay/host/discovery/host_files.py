@@ -67,7 +67,7 @@ class HostFiles:
         try:
             return self.read_bytes(host_path).decode("utf-8-sig")
         except UnicodeDecodeError as problem:
-            raise ValueError(f"line {undecodable_line(problem)} is not UTF-8: {SAVE_AS_UTF_8}") from None
+            raise ValueError(f"line {undecodable_line(problem)} is not valid UTF-8: {SAVE_AS_UTF_8}") from None
 
     def read_bytes(self, host_path: str) -> bytes:
         """The content of a file. Raises `OSError`, and `ValueError` for a file that is too large."""

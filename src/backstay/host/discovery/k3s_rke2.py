@@ -180,7 +180,7 @@ def _datastore(files: HostFiles, server: Server) -> str:
     if files.presence(server.etcd_directory) is not Presence.ABSENT:
         return ETCD_DATASTORE
     if server.settings.get("disable-etcd") == "true":
-        return "the etcd of other servers"
+        return "etcd on other servers"
     will_have_etcd = server.distribution is RKE2 or server.settings.keys() & {"cluster-init", "server"}
     return ETCD_DATASTORE if will_have_etcd else _SQLITE
 

@@ -12,10 +12,8 @@ lazy from backstay.host.discovery.static_pod import describe_api_server
 
 DIRECTORY = "/var/snap/microk8s/current"
 API_SERVER_FLAGS = f"{DIRECTORY}/args/kube-apiserver"
-WHY = "this is MicroK8s, which keeps Kubernetes' objects in dqlite, and dqlite is not etcd"
-NEXT_STEP = (
-    "use the tools of MicroK8s: `microk8s dbctl backup` saves dqlite, and `microk8s dbctl restore FILE` restores it"
-)
+WHY = "this host runs MicroK8s, which stores Kubernetes objects in dqlite instead of etcd"
+NEXT_STEP = "use the MicroK8s tools: back up dqlite with `microk8s dbctl backup` and restore it with `microk8s dbctl restore FILE`"
 
 _ETCD_FLAGS = f"{DIRECTORY}/args/etcd"
 _SOCKET_OF_DQLITE = "/kine.sock"

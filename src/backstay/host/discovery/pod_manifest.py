@@ -91,7 +91,7 @@ class Pod:
         named = [container for container in self.containers if program in (container.name, container.program)]
         starting = [container for container in self.containers if container.arguments_of(program) is not None]
         if not (found := [*named, *starting]):
-            raise ValueError(f"the pod has no container that runs {program}")
+            raise ValueError(f"none of the pod's containers runs {program}")
         return found[0]
 
     @property
@@ -108,7 +108,7 @@ def read_pod(content: bytes | str) -> Pod:
     if pod is None:
         raise ValueError(EMPTY)
     if not isinstance(pod, Mapping) or pod.get("kind") != "Pod":
-        raise ValueError("the file is not the manifest of a pod")
+        raise ValueError("the file is not a pod manifest")
     metadata, spec = mapping_of(pod.get("metadata")), mapping_of(pod.get("spec"))
     volumes = {
         str(volume.get("name")): str(mapping_of(volume.get("hostPath")).get("path", ""))

@@ -83,7 +83,7 @@ def discover(
     reasons = _reasons(selected or installations, chosen, findings)
     if chosen is None and server is not None and not server.has_etcd:
         reasons = (
-            f"{server.program} keeps its objects in {server.datastore}, so there is no etcd on this host",
+            f"{server.program} stores its objects in {server.datastore}, so there is no etcd on this host",
             *reasons[1:],
         )
     has_dqlite = microk8s.has_dqlite(files)
@@ -250,16 +250,20 @@ def _lacks_data(installation: Installation) -> bool:
 def _reasons(found: list[Installation], chosen: Installation | None, findings: list[Finding]) -> tuple[str, ...]:
     skipped = [f"`{finding.subject}` was skipped: {finding.evidence}" for finding in findings]
     if chosen is None:
-        return ("no etcd was found in the usual places of this host", *skipped)
+        return ("etcd was not found in any of the standard locations on this host", *skipped)
     data = f", data in {chosen.data_dir}" if chosen.data_dir else ""
-    log = f", log in {chosen.wal_dir}" if chosen.wal_dir else ""
+    log = f", WAL in {chosen.wal_dir}" if chosen.wal_dir else ""
     reasons = [f"found {chosen} at {chosen.endpoint}{data}{log}"]
     if chosen.credentials.cert:
         reasons.append(f"the client certificate is {chosen.credentials.cert}")
     for other in found:
         if other is not chosen:
-            why = "its data directory does not exist" if _lacks_data(other) else "this kind has a lower priority"
-            reasons.append(f"also found and not used: {other} at {other.endpoint}, because {why}")
+            why = (
+                "its data directory does not exist"
+                if _lacks_data(other)
+                else "this installation type has a lower priority"
+            )
+            reasons.append(f"also found {other} at {other.endpoint}, but did not use it because {why}")
     return (*reasons, *skipped)
 
 

@@ -60,7 +60,7 @@ def _own_endpoint(etcd: Installation, address: str) -> Endpoint:
     peer = urlsplit(etcd.flags.get("initial-advertise-peer-urls", "").partition(",")[0]).hostname or ""
     host = address if peer in (*etcd_flags.LOOPBACK, *etcd_flags.EVERYWHERE) else peer
     if not host:
-        raise ValueError("the pod has no name in DNS, because the StatefulSet has no serviceName")
+        raise ValueError("the pod has no DNS name because the StatefulSet does not specify a serviceName")
     endpoints = [Endpoint.parse(url) for url in etcd.client_urls]
     outside = min(
         endpoints, key=lambda endpoint: (endpoint.is_unix, endpoint.host != host, endpoint.host in etcd_flags.LOOPBACK)

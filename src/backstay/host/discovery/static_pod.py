@@ -83,7 +83,7 @@ def describe_api_server(
     settings = etcd_flags.of_words(words)
     servers = tuple(url for part in settings.get("etcd-servers", "").split(",") if (url := part.strip()))
     if not servers:
-        raise ValueError("this kube-apiserver has no flag --etcd-servers")
+        raise ValueError("this kube-apiserver is not configured with --etcd-servers")
     named = [name for name in (*_API_SERVER_FILES, *_SERVING_FILES) if settings.get(name)]
     paths = {name: on_host(settings[name]) or settings[name] for name in named}
     pairs = [Pair(paths["etcd-certfile"], paths["etcd-keyfile"])] if paths.keys() >= set(_API_SERVER_FILES[1:]) else []
@@ -134,5 +134,5 @@ def _etcd_settings(files: HostFiles, pod: Pod, container: Container) -> etcd_fla
     if isinstance(urls := pod.annotations.get(_ANNOTATED_URLS), str):
         settings.setdefault("advertise-client-urls", urls)
     if not settings:
-        raise ValueError("the etcd container has neither flags nor ETCD_ variables")
+        raise ValueError("the etcd container has no flags or ETCD_ environment variables")
     return etcd_flags.SettingsFile(settings, problem)

@@ -66,7 +66,7 @@ def read_unit(files: HostFiles, host_path: str) -> Installation:
     )
     told = k0s_snap.settings_from_command(files, service.words)
     if words is None and told is None:
-        raise ValueError("ExecStart= of the systemd unit does not run etcd")
+        raise ValueError("the systemd unit's ExecStart= does not run etcd")
     if container is not None:
         variables = dict(container.variables)
         for path in environment_files(service.words):
@@ -104,7 +104,7 @@ def read_settings(files: HostFiles, host_path: str) -> Installation:
         {} if variables else etcd_flags.of_yaml(files.read_bytes(host_path))
     )
     if not settings:
-        raise ValueError("the file contains no settings of etcd")
+        raise ValueError("the file does not contain any etcd settings")
     service = systemd_unit.UnitService([host_path], "", variables, _USUAL_PLACE)
     return describe(files, host_path, InstallationKind.SETTINGS_FILE, settings, service)
 

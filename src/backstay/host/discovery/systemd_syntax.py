@@ -92,7 +92,7 @@ def words(text: str) -> list[str]:
             found.append(word)
             word, is_word = "", False
     if quote:
-        raise ValueError(f"`{text[:80]}` has a quotation mark that is not closed")
+        raise ValueError(f"`{text[:80]}` contains an unclosed quote")
     return [*found, word] if is_word else found
 
 

@@ -150,7 +150,7 @@ def read_service(files: HostFiles, path: str) -> UnitService:
                 sources[0] = value
     if not lines.commands:
         files.read(own)  # raises a more specific error if the unit is not UTF-8, which systemd cannot read either
-        raise ValueError("the systemd unit has no ExecStart=")
+        raise ValueError("the systemd unit does not define ExecStart=")
     variables: dict[str, str] = {}
     for line in lines.assignments:
         for word in systemd_syntax.words(_specified(line, unit, files)):

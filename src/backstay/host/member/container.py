@@ -41,7 +41,7 @@ class ContainerMember(HostMember):
             found = docker.find_program(HostFiles(self.host.root), self.program)
             if found is None or not found.stop_problem:
                 return ()
-            remedy = f"stop the container {self.name} yourself, and create it again after the recovery"
+            remedy = f"stop container {self.name} manually and recreate it after the recovery"
             return (Obstacle(why=found.stop_problem, remedy=remedy),)
         etcd = self._installation()
         return tuple(_missing_files(etcd)) if etcd is not None and state else ()
@@ -80,7 +80,7 @@ class ContainerMember(HostMember):
             return True
         if self.program != ETCD and is_container_running(self.host, self.name) is False:
             return False
-        return unknown_owner(process, f"it may run in the container {self.name}")
+        return unknown_owner(process, f"it may be running in container {self.name}")
 
     def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
         return iter(())  # discovery has found docker's file
@@ -93,4 +93,4 @@ def _missing_files(etcd: Installation) -> Iterator[Obstacle]:
     """A running container keeps a mounted file that somebody has deleted on the host."""
     for flag, path in etcd.paths.items():
         if flag.endswith("-file") and flag not in etcd.unmounted and not file_status.is_file(path):
-            yield Obstacle(why=f"the file of --{flag} is missing: {path}", remedy=f"put {path} back")
+            yield Obstacle(why=f"the file specified by --{flag} is missing: {path}", remedy=f"restore {path}")

@@ -41,9 +41,9 @@ class RestoredDataLost(errors.SourceNotFound):
     def of(cls, exchange: DirectoryExchange) -> RestoredDataLost:
         """The error for `exchange`."""
         return cls(
-            "the restored data has disappeared: it is neither in its temporary directory nor in etcd's data directory",
+            "the restored data is missing from both its temporary directory and the etcd data directory",
             where=f"{exchange.restored}, {exchange.live}",
-            next_step=advice("undo this recovery with `backstay recover --rollback`, then begin a new one"),
+            next_step=advice("undo this recovery with `backstay recover --rollback`, then start a new one"),
         )
 
 

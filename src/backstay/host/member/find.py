@@ -138,7 +138,7 @@ def read_log(host: Host, etcd: Installation) -> Log | None:
 
 def read_log_in_time(host: Host, etcd: Installation) -> Log | None:
     """As `read_log`. A log that does not answer, such as one on a dead NFS mount, counts as one that cannot be read."""
-    log = Probe("etcd's log", lambda: read_log(host, etcd), time.monotonic() + PROGRAM_SECONDS, NO_COMMAND).result()
+    log = Probe("the etcd log", lambda: read_log(host, etcd), time.monotonic() + PROGRAM_SECONDS, NO_COMMAND).result()
     return None if isinstance(log, Unknown) else log
 
 

@@ -135,7 +135,7 @@ class HostMember(ABC):
             obstacles = (obstacle_of(obstacles),)
         if obstacles:
             raise errors.StartPrevented(
-                f"{self.program} might not start again, so backstay has not stopped it",
+                f"backstay did not stop {self.program} because it might fail to restart",
                 why="; ".join(obstacle.why for obstacle in obstacles),
                 next_step="; ".join(obstacle.remedy for obstacle in obstacles),
             )
@@ -206,10 +206,10 @@ class HostMember(ABC):
         database = data_directory / "member" / "snap" / "db"
         if not wait_until(lambda: not is_locked(database), self.clock, timeout=UNLOCK_SECONDS):
             raise errors.DirectoryInUse(
-                f"a process still uses `{data_directory}`, although etcd was stopped",
+                f"a process is still using `{data_directory}` even though etcd was stopped",
                 where=str(database),
-                why="the process has locked etcd's database",
-                next_step=f"find the process with `{suggest(READ_ONLY, 'sudo fuser {}', database)}` and end it",
+                why="the process holds a lock on the etcd database",
+                next_step=f"find the process with `{suggest(READ_ONLY, 'sudo fuser {}', database)}` and stop it",
             )
 
     def exchange_data(self, data_directory: Path, exchanges: Sequence[DirectoryExchange]) -> None:
@@ -236,14 +236,16 @@ class HostMember(ABC):
         """Stop what the supervisor has not stopped in time."""
 
     def _why_not_stopped(self) -> Obstacle:
-        return Obstacle(why="it was stopped, but a process still runs", remedy="end the process yourself")
+        return Obstacle(
+            why="it was stopped, but one of its processes is still running", remedy="kill the process manually"
+        )
 
 
 def obstacle_of(unknown: Unknown) -> Obstacle:
     """The obstacle for an action that must not be taken while something is unknown."""
     return Obstacle(
-        why=f"{unknown.what} is unknown: {unknown.why}",
-        remedy=f"find that out with `{unknown.look}`" if unknown.look else "find that out",
+        why=f"could not determine {unknown.what}: {unknown.why}",
+        remedy=f"check with `{unknown.look}`" if unknown.look else "check this manually",
     )
 
 

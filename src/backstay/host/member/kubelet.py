@@ -61,11 +61,11 @@ class Kubelet:
         if isinstance(state, Unknown):
             return state
         if state in (UnitState.INACTIVE, UnitState.FAILED):
-            why = "the kubelet does not run, so static pods cannot start"
+            why = "the kubelet is not running, so static pods cannot start"
             return (Obstacle(why=why, remedy="start the kubelet: `systemctl start kubelet`"),)
         if state is UnitState.CHANGING:
-            why = "the kubelet fails again and again, so static pods cannot start"
-            return (Obstacle(why=why, remedy="find the reason with `journalctl -u kubelet`, and correct it"),)
+            why = "the kubelet keeps failing, so static pods cannot start"
+            return (Obstacle(why=why, remedy="find the cause with `journalctl -u kubelet` and fix it"),)
         return ()
 
     def restart(self) -> None:
@@ -91,7 +91,7 @@ class Kubelet:
         if units is None or units.state(KUBELET) is not UnitState.ACTIVE:
             return False
         if certificate_obstacles(self._host, self._clock.now()):
-            _log.info("not restarting the kubelet, because its certificate has expired")
+            _log.info("not restarting the kubelet because its certificate has expired")
             return False
         units.restart(KUBELET)
         self._has_restarted = True
@@ -141,24 +141,28 @@ def certificate_obstacles(host: Host, now: datetime) -> tuple[Obstacle, ...]:
         return ()
     day = f"{expired.certificate.not_valid_after_utc:%Y-%m-%d}"
     why = f"the kubelet's certificate {expired.path} expired on {day}, so the kubelet cannot start"
-    return (Obstacle(why=why, remedy=advice("renew the kubelet's certificate: `sudo backstay doctor` shows how")),)
+    return (
+        Obstacle(
+            why=why, remedy=advice("renew the kubelet's certificate; run `sudo backstay doctor` for instructions")
+        ),
+    )
 
 
 def runtime_obstacles(state: ImageState) -> Iterator[Obstacle]:
     """A runtime that is down or has no room, and missing images. We cannot know whether the kubelet could download them."""
     if state.answers is False:
         yield Obstacle(
-            why=f"the container runtime at {state.endpoint} does not work: {state.why}",
-            remedy="start the container runtime; if it fails, its journal has the reason",
+            why=f"the container runtime at {state.endpoint} is not working: {state.why}",
+            remedy="start the container runtime; if it fails, check its journal for the reason",
         )
     if state.disk is not None and (state.disk.is_read_only or state.disk.available < LEAST_ROOM_BYTES):
         condition = "is read-only" if state.disk.is_read_only else f"has only {size_text(state.disk.available)} free"
         yield Obstacle(
             why=f"{state.disk.mount_point} {condition}, so the container runtime cannot create containers",
-            remedy=f"make room on {state.disk.mount_point}, or repair it, but keep the images of the control plane",
+            remedy=f"free up space on {state.disk.mount_point} or repair it, but do not delete the control-plane images",
         )
     for image in state.missing:
         yield Obstacle(
-            why=f"this host does not have {image}, which {' and '.join(image.needed_by)} needs",
-            remedy=f"download it with `{state.pull_command(image)}`, or import it from another host",
+            why=f"this host is missing {image}, which is required by {' and '.join(image.needed_by)}",
+            remedy=f"pull it with `{state.pull_command(image)}` or import it from another host",
         )

@@ -25,9 +25,9 @@ class ManualMember(UnmanagedMember):
         wait_until(lambda: not self._may_be_ending(), self.clock, timeout=_ENDING_SECONDS)
         if pids := [process.pid for process in self.processes()]:
             raise errors.DirectoryInUse(
-                "etcd still runs, so its data was not replaced",
+                "etcd is still running, so its data was not replaced",
                 where=self.data_directories[-1],
-                why="it was started by hand, and backstay ends no process that it could not start again",
+                why="it was started manually, and backstay does not stop processes that it cannot restart",
                 next_step=stop_advice(pids, has_lost_files=self.removed_file() is not None),
             )
 
@@ -41,11 +41,11 @@ class ManualMember(UnmanagedMember):
 
 def stop_advice(pids: list[int], *, has_lost_files: bool) -> Sentence:
     """How a person stops an etcd. If its files were deleted, the process has the only copy of the newest writes."""
-    stop = advice("stop etcd with Ctrl-C in its terminal, or with `{}`", suggest(ROUTINE, "kill {}", arguments(pids)))
+    stop = advice("stop etcd with Ctrl-C in its terminal or with `{}`", suggest(ROUTINE, "kill {}", arguments(pids)))
     if not has_lost_files:
         return stop
     return advice(
-        "etcd's files are deleted, so first save what it still has: `backstay run --now` (without backstay.toml: `backstay "
-        "snapshot save`). Only then {}",
+        "the etcd files have been deleted, so first back up the data that the running process still holds with "
+        "`backstay run --now` (or `backstay snapshot save` if there is no backstay.toml). Only then {}",
         stop,
     )

@@ -76,8 +76,8 @@ class PodMember(HostMember):
 
     def _why_not_stopped(self) -> Obstacle:
         return Obstacle(
-            why="its pod has stopped, but a process still locks the database",
-            remedy="stop the other pod that has mounted this volume",
+            why="its pod has stopped, but a process still holds a lock on the database",
+            remedy="stop the other pod that mounts this volume",
         )
 
     @property

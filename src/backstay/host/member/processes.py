@@ -38,7 +38,7 @@ class RemovedFile:
 def unknown_owner(process: Process, why: str) -> Unknown:
     """The answer for a process that may or may not be the member's."""
     return Unknown(
-        what=f"whether process {process.pid} belongs to the control plane of this host",
+        what=f"whether process {process.pid} is part of this host's control plane",
         why=why,
         look=suggest(READ_ONLY, "ps -o pid,cgroup,args -ww -p {}", process.pid),
     )
@@ -55,7 +55,7 @@ def _settings_of(process: Process) -> Maybe[Mapping[str, str]]:
         try:
             return etcd_flags.of_yaml(files.read_bytes(posixpath.join(_working_directory_of(process), file)))
         except OSError, ValueError:
-            return unknown_owner(process, f"its settings in {file} cannot be read")
+            return unknown_owner(process, f"its configuration file {file} cannot be read")
     return settings
 
 
@@ -67,14 +67,14 @@ def data_directory_of(process: Process) -> Maybe[str]:
     default = f"{settings.get('name', etcd_flags.DEFAULT_NAME)}.etcd"
     directory = posixpath.join(_working_directory_of(process), settings.get("data-dir") or default)
     if not posixpath.isabs(directory):
-        return unknown_owner(process, "its variables and its working directory cannot be read")
+        return unknown_owner(process, "its environment variables and working directory cannot be read")
     return posixpath.normpath(directory)
 
 
 def has_data_directory(host: Host, process: Process, names: Sequence[str]) -> Maybe[bool]:
     """Whether `process` uses the directory with these `names`, of which the last one is the path on the host."""
     if not names:
-        return unknown_owner(process, "etcd's data directory is not known")
+        return unknown_owner(process, "the etcd data directory is unknown")
     ours = Path(names[-1])
     lock = host.lock_holder(ours / "member" / "snap" / "db")
     if lock is not None and process.pid in (lock.pid, *lock.waiting):
@@ -89,7 +89,7 @@ def has_data_directory(host: Host, process: Process, names: Sequence[str]) -> Ma
     if process.container_root is None and process.working_directory:
         return False  # it runs on the host, where the path of our container means another directory
     if process.container_root is None:
-        return unknown_owner(process, "this user may not see its files")
+        return unknown_owner(process, "the current user does not have permission to inspect its files")
     try:
         return ours.samefile(process.container_root / named.lstrip("/"))
     except OSError as problem:

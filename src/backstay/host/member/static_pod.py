@@ -84,7 +84,7 @@ class StaticPodMember(HostMember):
         if file_status.exists(self.manifest):
             move(self.manifest, parked)
         elif not file_status.exists(parked):
-            raise errors.ManifestLost(f"the manifest of {self.program} is missing", where=str(self.manifest))
+            raise errors.ManifestLost(f"the {self.program} manifest is missing", where=str(self.manifest))
         self.kubelet.note_change()
 
     def terminate(self) -> bool:
@@ -95,7 +95,7 @@ class StaticPodMember(HostMember):
         parked = self._parked_manifest
         if not file_status.exists(parked):
             if not file_status.exists(self.manifest):
-                raise errors.ManifestLost(f"the manifest of {self.program} is missing", where=str(parked))
+                raise errors.ManifestLost(f"the {self.program} manifest is missing", where=str(parked))
         elif not file_status.exists(self.manifest):
             move(parked, self.manifest)
         elif is_without_probes(self.manifest):
@@ -140,7 +140,7 @@ class StaticPodMember(HostMember):
                 return self._is_own_pod(logs.name.split("_")[1])
             if self.program != ETCD and os.path.isdir(self.host.path(f"/var/lib/kubelet/pods/{process.static_pod}")):
                 return True
-            return unknown_owner(process, "the kubelet of this host has no logs of its pod")
+            return unknown_owner(process, "the kubelet on this host has no logs for its pod")
         cgroups = self.host.path("/sys/fs/cgroup")
         if any(
             os.path.isdir(cgroups / name)
@@ -151,7 +151,7 @@ class StaticPodMember(HostMember):
         namesakes = [other for other in self.host.processes() if other.runs(self.program)]
         if self.program != ETCD and len(namesakes) == 1:
             return True
-        return unknown_owner(process, "its control group names no pod")
+        return unknown_owner(process, "its cgroup does not identify a pod")
 
     def _is_own_pod(self, name: str) -> bool:
         """Whether the pod NAME-NODE is this member's, unless it comes from another manifest, such as that of `etcd-events`."""
@@ -177,7 +177,7 @@ class StaticPodMember(HostMember):
     def _why_not_stopped(self) -> Obstacle:
         return Obstacle(
             why="its manifest was moved away, but the kubelet has not stopped its container",
-            remedy="start the kubelet if it does not run (`systemctl status kubelet`), or end the process yourself",
+            remedy="start the kubelet if it is not running (`systemctl status kubelet`), or kill the process manually",
         )
 
     @property
@@ -235,9 +235,9 @@ class StaticPodMember(HostMember):
 
     def _two_manifests(self) -> errors.BackstayError:
         return errors.ManifestLost(
-            f"there are two manifests of {self.program}",
+            f"there are two {self.program} manifests",
             where=f"{self.manifest}, {self._parked_manifest}",
-            why=f"the recovery had moved the manifest to {self._parked_manifest}; after that, somebody created {self.manifest}",
+            why=f"{self.manifest} was created after the recovery had moved the original manifest to {self._parked_manifest}",
             next_step="delete the manifest that you do not want to keep",
         )
 

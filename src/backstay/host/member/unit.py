@@ -59,7 +59,7 @@ class UnitMember(HostMember):
             return (
                 Obstacle(
                     why=f"{self.unit} runs {program}, which is missing or not executable",
-                    remedy=f"install {program} again",
+                    remedy=f"reinstall {program}",
                 ),
             )
         return ()
@@ -129,7 +129,7 @@ class UnitMember(HostMember):
             return True
         if process.static_pod:
             return False
-        return unknown_owner(process, f"it runs outside {self.unit}, which may have started it in a container")
+        return unknown_owner(process, f"it is running outside {self.unit}, which may have started it in a container")
 
     def _supervisor_logs(self, etcd: Installation, lines: int) -> Iterator[LogTail]:
         command = suggest(READ_ONLY, "journalctl -u {}", self.unit.removesuffix(".service"))
@@ -169,7 +169,7 @@ class UnitMember(HostMember):
         if self.host.units is None:
             raise errors.HostRefused(
                 f"cannot start or stop {self.unit}",
-                why="systemd does not run on this host",
+                why="systemd is not running on this host",
                 next_step="run the command on the host itself, not in a container",
             )
         return self.host.units

@@ -10,7 +10,7 @@ from backstay.host.discovery import Installation
 from backstay.host.member.interface import HostMember, LogTail, Obstacle
 from backstay.host.member.processes import unknown_owner
 
-_WHY = "neither the kubelet, systemd nor docker runs this etcd"
+_WHY = "this etcd is not managed by the kubelet, systemd or Docker"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -18,7 +18,7 @@ class UnmanagedMember(HostMember):
     """It can be inspected, and its data can be exchanged. Stopping and starting raise `LayoutUnsupported`."""
 
     def start_obstacles(self) -> Maybe[tuple[Obstacle, ...]]:
-        return (Obstacle(why=_WHY, remedy="stop and start etcd yourself"),)
+        return (Obstacle(why=_WHY, remedy="stop and start etcd manually"),)
 
     def stop(self) -> None:
         raise _unsupported("stop")
@@ -40,4 +40,4 @@ class UnmanagedMember(HostMember):
 
 
 def _unsupported(verb: str) -> errors.BackstayError:
-    return errors.LayoutUnsupported(f"cannot {verb} etcd", why=_WHY, next_step=f"{verb} etcd yourself")
+    return errors.LayoutUnsupported(f"cannot {verb} etcd", why=_WHY, next_step=f"{verb} etcd manually")

@@ -13,10 +13,10 @@ lazy from backstay.cli.commands.explain.etcd_messages import Message, find_messa
 lazy from backstay.cli.output.tables import columns
 
 _TERMS = {
-    "raft": "Raft is the algorithm by which the members of etcd agree. They elect a leader, which writes each change into its log "
-    "and sends it to the others. A change is committed when a majority has stored it.",
-    "quorum": "A quorum is a majority of etcd's voting members: two of three, or three of five. Without it, etcd elects no leader, "
-    "and accepts no writes.",
+    "raft": "Raft is the consensus algorithm that etcd uses. The members elect a leader, which appends each change to "
+    "its log and replicates it to the others. A change is committed once a majority of members have stored it.",
+    "quorum": "A quorum is a majority of etcd's voting members: two out of three, or three out of five. Without quorum, "
+    "etcd cannot elect a leader or accept writes.",
 }
 """Words in etcd's messages that a learner asks about."""
 
@@ -45,10 +45,10 @@ class Explanation:
 )
 @click.argument("code", required=False)
 def command(call: Call, *, code: str | None) -> None:
-    """Explain what CODE means, who has to act, and the next step.
+    """Explain an error code or etcd message and suggest the next step.
 
-    CODE is the word after `code:` in an error, the code of a finding, or a message of etcd. Without CODE, all codes are
-    listed.
+    CODE is the word after `code:` in an error, the code of a finding, or an etcd log or error message. For an error, the output
+    also shows who needs to act. Without CODE, all codes are listed.
     """
     known = explanations()
     if code is None:
@@ -66,7 +66,7 @@ def command(call: Call, *, code: str | None) -> None:
     if not wanted:
         near = difflib.get_close_matches(code, [explanation.code for explanation in known], n=1)
         raise errors.CodeUnknown(
-            f"no error or finding has the code {code!r}",
+            f"unknown error or finding code {code!r}",
             why=f"did you mean {near[0]!r}?" if near else "",
         )
     call.show(wanted, lambda: "\n\n".join(in_words(explanation) for explanation in wanted))
@@ -113,10 +113,10 @@ def in_words(explanation: Explanation) -> str:
     """One code as a paragraph of labelled lines."""
     lines = [f"{explanation.code}: {explanation.meaning}"]
     if explanation.kind == "error":
-        lines.append(f"  exit status: {explanation.exit} (commands that keep etcd's exit statuses differ)")
-        lines.append(f"  whose turn:  {explanation.side}")
-        lines.append(f"  try again:   {'it can help' if explanation.retryable else 'it will not help by itself'}")
+        lines.append(f"  exit status: {explanation.exit} (differs for commands that use etcd's exit statuses)")
+        lines.append(f"  who acts:    {explanation.side}")
+        lines.append(f"  retry:       {'may help' if explanation.retryable else 'will not help on its own'}")
     else:
-        lines.append(f"  severity:    {explanation.severity} of a finding")
+        lines.append(f"  severity:    {explanation.severity}")
     lines.append(f"  next:        {explanation.next}")
     return "\n".join(paragraph(line, indent=" " * 15 if line.startswith(" ") else "  ") for line in lines)
