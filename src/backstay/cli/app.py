@@ -30,14 +30,13 @@ NAME = "backstay"
 _DEBUG_VARIABLES = ("BACKSTAY_DEBUG", "ETCDCTL_DEBUG")
 COMPLETION_VARIABLE = "_BACKSTAY_COMPLETE"
 
-HELP = f"""\
-{overview.PURPOSE}
-
-Options can stand before or after a command, also those of etcdctl (--endpoints, --cacert, --cert, --key, --user, -w ...).
-"""
+HELP = (
+    f"{overview.PURPOSE}\n\nOptions can be given before or after the command, including etcdctl's options (--endpoints, "
+    "--cacert, --cert, --key, --user, -w ...).\n"
+)
 EPILOG = """\
-`backstay COMMAND --help` shows the examples and usual options of a command, and `--help-all` the rest.
-`backstay explain CODE` explains an error or a finding.
+Run `backstay COMMAND --help` for a command's examples and common options, or `--help-all` for all of its options.
+Run `backstay explain CODE` for details about an error or a finding.
 """
 
 

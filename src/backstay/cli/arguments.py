@@ -33,7 +33,7 @@ def check_words(words: Sequence[Word], options: Mapping[str, click.Option]) -> N
         elif word.is_apart and (value := word.value or "").startswith("--") and value.partition("=")[0] in options:
             raise click.BadOptionUsage(
                 word.name,
-                f"{word.name} has no value, because the next word is the option {value}. Is a variable not set?",
+                f"{word.name} requires a value, but is followed by the option {value}. Is a shell variable unset?",
             )
 
 
@@ -42,7 +42,7 @@ def _refuse_other_dash(word: str, known: Collection[str]) -> None:
     for meant in (f"--{found[1]}", f"-{found[1]}") if found else ():
         if meant in known:
             raise click.UsageError(
-                f"`{word}` begins with a special character that only looks like a hyphen: type {meant}"
+                f"`{word}` starts with a special character that looks like a hyphen; use {meant} instead"
             )
 
 
@@ -59,13 +59,13 @@ def check_new_paths(command: click.Command, names: Collection[str], words: Seque
             continue
         has_stream = (parameter.metavar or "").endswith(f"|{STANDARD_STREAM}")
         if path == STANDARD_STREAM and not has_stream:
-            problem = "this needs a path, and cannot be the standard output"
+            problem = "expected a path; standard output is not supported"
         elif path in FORMATS:
-            problem = f"this needs a path, and `{path}` is a format"
-            problem += ". `-` is the standard output" if has_stream else ""
+            problem = f"expected a path, but `{path}` is the name of an output format"
+            problem += ". Use `-` for standard output" if has_stream else ""
         else:
             continue
-        raise click.BadParameter(f"{problem}. For a path of that name, write ./{path}", param=parameter)
+        raise click.BadParameter(f"{problem}. To use this name as a path, specify ./{path}", param=parameter)
 
 
 def overridden(words: Sequence[Word]) -> Iterator[str]:
@@ -78,8 +78,8 @@ def overridden(words: Sequence[Word]) -> Iterator[str]:
             names[word.setting] = word.name
     for setting, name in names.items():
         if len(values[setting]) > 1:
-            advice = ": run the command once for each cluster" if name == "--cluster" else ""
-            yield f"of several {name}, only the last one counts{advice}"
+            advice = "; run the command once for each cluster" if name == "--cluster" else ""
+            yield f"{name} was given more than once, so only the last value is used{advice}"
 
 
 def _meaning(typed: TypedOption) -> str | bool | None:

@@ -80,8 +80,8 @@ class Call:
             click.confirm(question, abort=True, err=True)
         except click.Abort:
             raise errors.Interrupted(
-                "the command stopped, because you did not confirm with yes",
-                next_step="" if sys.stdin.isatty() else "run the command again; in a script, add --yes",
+                "cancelled because you did not confirm with yes",
+                next_step="" if sys.stdin.isatty() else "run the command again; add --yes to run it non-interactively",
             ) from None
 
 

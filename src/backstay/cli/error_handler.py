@@ -76,7 +76,7 @@ def describe(failure: BaseException) -> BackstayError:
     if isinstance(failure, click.ClickException):
         return _usage(failure)
     if isinstance(failure, click.Abort):  # Ctrl-C or Ctrl-D at a prompt; `Call.confirm` raises another error
-        return errors.Interrupted("the command stopped, because you did not answer its question")
+        return errors.Interrupted("cancelled because the prompt was not answered")
     if isinstance(failure, KeyboardInterrupt):
         return errors.Interrupted("interrupted", why=str(failure))
     if is_out_of_memory(failure):
@@ -89,7 +89,7 @@ def describe(failure: BaseException) -> BackstayError:
     if isinstance(failure, UnicodeEncodeError) and failure.reason == _UNDECODED:
         text = failure.object.encode("utf-8", "backslashreplace").decode()
         return errors.Usage(
-            f"`{text}` has bytes that are not UTF-8", next_step="type the argument again, or set the terminal to UTF-8"
+            f"`{text}` is not valid UTF-8", next_step="retype the argument, or set the terminal's encoding to UTF-8"
         )
     return errors.Unexpected(f"unexpected {type(failure).__name__}", where=_innermost_line(failure), why=str(failure))
 
@@ -202,11 +202,11 @@ def _usage(failure: click.ClickException) -> BackstayError:
         return errors.Usage(
             "the command line contains a private key",
             where=path,
-            next_step="write only the name of the key file, as in `--identity operator.key`",
+            next_step="specify the path of the key file instead, as in `--identity operator.key`",
         )
     example = _first_example(ctx.command) if ctx is not None and isinstance(failure, click.MissingParameter) else ""
     return errors.Usage(
-        message, where=path, next_step=f"{f'type for example `{example}`, or ' if example else ''}see `{path} --help`"
+        message, where=path, next_step=f"{f'try, for example, `{example}`, or ' if example else ''}see `{path} --help`"
     )
 
 

@@ -49,7 +49,10 @@ def hint_for_missing_key(key: str) -> str:
         return ""
     if not is_type(key):
         return ""
-    return f"etcd has no key `{key}`; for Kubernetes objects, run `{suggest(OWN, 'backstay kube get live {}', key)}`"
+    return (
+        f"the key `{key}` does not exist in etcd; to list Kubernetes objects, run "
+        f"`{suggest(OWN, 'backstay kube get live {}', key)}`"
+    )
 
 
 def _ctl() -> click.Group:

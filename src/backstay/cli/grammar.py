@@ -40,7 +40,7 @@ class GoBoolean(click.ParamType[bool]):
             return True
         if value in FALSE_WORDS:
             return False
-        self.fail(f"{value!r} is neither true nor false", param, ctx)
+        self.fail(f"{value!r} is not a valid boolean; use true or false", param, ctx)
 
 
 class SwitchOption(Option):

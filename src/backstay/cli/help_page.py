@@ -115,7 +115,7 @@ def _fits(ctx: click.Context, part: _Part) -> bool:
 def _write_short(ctx: click.Context, part: _Part, formatter: click.HelpFormatter) -> None:
     _write_beginning(ctx, part, formatter)
     if records := [record for option in part.options if (record := option.get_help_record(ctx))]:
-        with formatter.section("Usual options"):
+        with formatter.section("Common options"):
             formatter.write_dl([(names, _first_sentence(text)) for names, text in records], col_max=_MOST_NAME_WIDTH)
     _write_paragraphs(part.paragraphs[1:], formatter)
     write_footer(ctx, formatter)

@@ -80,7 +80,9 @@ def _swallowed_command(ctx: click.Context, commands: Iterable[str]) -> str:
     for name, values in given_flags(ctx).items():
         if values[-1] in known:
             option = f"--{name.replace('_', '-')}"
-            return f"`{values[-1]}` was read as the value of {option}. Is the shell variable after {option} empty?"
+            return (
+                f"`{values[-1]}` was interpreted as the value of {option}. Is the shell variable after {option} empty?"
+            )
     return ""
 
 
@@ -88,7 +90,7 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command | None) -
     """Return `problem` with a suggestion among the options of `command`, which is None if the line has no known command."""
     name = problem.option_name
     if command is None and name in _OF_COMMANDS:
-        message = f"No such option {name!r}. The command is missing. `backstay --help` lists the commands"
+        message = f"No such option {name!r}. No command was given; run `backstay --help` to list the commands"
         return click.NoSuchOption(name, message, ctx=problem.ctx)
     if command is None and problem.ctx is not None:
         command = problem.ctx.command
@@ -112,7 +114,7 @@ def extra_argument(problem: click.UsageError, command: click.Command) -> click.U
         return problem
     hint = fragment("{} {}", Command(option), found[1])
     return click.UsageError(
-        f"Got unexpected extra argument ({found[1]}). If this argument is {what}, write `{hint}`", problem.ctx
+        f"Got unexpected extra argument ({found[1]}). If this argument is {what}, use `{hint}`", problem.ctx
     )
 
 
@@ -120,7 +122,7 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
     """Add a hint if a SOURCE that was not found is a misspelled repository, or the type that users of kubectl write first."""
     if isinstance(problem, errors.ResourceUnknown) and (word := ctx.meta.get(GUESSED_TYPE)):
         problem.next_step = advice(
-            "{}\n`{}` was taken for a type, because no file and no repository has that name",
+            "{}\n`{}` was interpreted as a resource type because there is no file or repository with that name",
             problem.next_step,
             word,
         )
@@ -135,12 +137,14 @@ def explain_source(problem: errors.BackstayError, ctx: click.Context, words: Seq
         problem.next_step = f"did you mean `{meant}`?"
     elif names:
         problem.next_step = (
-            f"write the source first: a repository ({', '.join(names)}), `live` for the running etcd, or a file"
+            f"specify the source first: a repository ({', '.join(names)}), `live` for the running etcd, or a file"
         )
     elif " kube " in ctx.command_path and arguments_of(words)[:1] == [problem.where] and is_type(problem.where):
         rest = [str(word) for word in words if not isinstance(word, TypedOption) or word.setting in _OF_KUBECTL]
         living = fragment("{} live {}", Command(ctx.command_path), Command(shlex.join(rest)))
-        problem.next_step = f"name the source first: `{living}` reads the running etcd; or write a snapshot file"
+        problem.next_step = (
+            f"specify the source first: use `{living}` to read from the running etcd, or give a snapshot file"
+        )
 
 
 def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
@@ -151,9 +155,9 @@ def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator
         saved = with_saved_variables({}, [file])
         for name in filter(saved.get, names):
             if environment.get(name, saved[name]) == saved[name]:
-                yield f"unless you have given another one, {name} came from {file}"
+                yield f"{name} was read from {file}, unless you specified a different value"
             else:
-                yield f"{name} came from the environment of this command, not from {file}"
+                yield f"{name} was read from this command's environment, not from {file}"
 
 
 def remarks(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
@@ -166,8 +170,8 @@ def remarks(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[
             own, [each for each in _VARIABLES.pattern.split("|") if "INSECURE" not in each], n=1
         )
         hint = f": did you mean BACKSTAY_{near[0]}?" if near else ""
-        yield f"the variable {name} has no effect{hint}"
+        yield f"the environment variable {name} has no effect{hint}"
     if kind in (errors.AuthenticationFailed.kind, errors.KeyServiceDenied.kind):
         yield from _origins(environment, kind)
     if environment.get("SUDO_USER") and kind in _NEEDS_VARIABLES:
-        yield "`sudo` does not pass on the variables of your shell, unless you write `sudo --preserve-env=NAME,NAME`"
+        yield "`sudo` does not pass on your environment variables unless you use `sudo --preserve-env=NAME,NAME`"

@@ -16,7 +16,7 @@ from backstay.crypto.pasted_keys import AGE_IDENTITY, SIGNING_KEY
 from backstay.resolve.identities import read_identity
 from backstay.resolve.key_files import PASTED, STANDARD_INPUT, HeldKey, expand_home, replace_standard_input
 
-_QUESTION = "Paste the key or the recovery kit, or name its file (hidden; Enter to stop): "
+_QUESTION = "Paste the key or recovery kit, or enter its path (hidden; Enter to cancel): "
 _PAUSE_SECONDS = 0.3
 """A paste has ended when nothing more arrives for this long."""
 _LOCAL_MODES = 3
@@ -33,7 +33,7 @@ def ask_for_standard_input(options: Mapping[str, Any]) -> None:
     if unread.isdisjoint(STANDARD_INPUT) or not sys.stdin.isatty():
         return
     if (key := _ask_for_key()) is None:
-        raise errors.Interrupted("no key was given")
+        raise errors.Interrupted("no key was provided")
     replace_standard_input(key)
 
 
@@ -62,7 +62,7 @@ def _ask_for_key() -> HeldKey | None:
         if os.path.exists(path):
             return HeldKey.of(path, read_identity(Path(path)))
         # The answer may be a part of a key, so it is not repeated.
-        click.echo(f"That is no file, and no key: a key begins with {AGE_IDENTITY}.", err=True)
+        click.echo(f"The input is not an existing file or a private key. Keys start with {AGE_IDENTITY}.", err=True)
     return None
 
 

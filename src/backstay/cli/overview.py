@@ -1,6 +1,7 @@
 """The main steps with backstay, and the two short pages that show them: `backstay` alone, and `backstay --help`.
 
-README.md shows the same steps; `tests/docs/test_readme.py` compares them. `backstay --help-all` lists every command.
+README.md shows the same steps; `tests/docs/test_readme.py` compares them. `backstay --help` groups the common commands by job, and
+`backstay --help-all` lists every command.
 """
 
 from collections.abc import Iterator
@@ -12,7 +13,7 @@ from click.shell_completion import CompletionItem
 from backstay.cli.command_groups import LazyGroup
 lazy from backstay.cli.etcdctl_lines import WITHOUT_CTL, is_for_ctl
 
-PURPOSE = "Backups of any etcd that are proven to restore, and recovery when it is down."
+PURPOSE = "Verified backups and disaster recovery for etcd and Kubernetes."
 
 
 class Example(NamedTuple):
@@ -25,35 +26,39 @@ class Example(NamedTuple):
 
 STEPS: dict[str, tuple[Example, ...]] = {
     "Try it": (
-        Example("demo", "backstay demo", "a sample cluster, on any laptop"),
+        Example("demo", "backstay demo", "try a sample cluster on a laptop"),
         Example("snapshot save", "sudo backstay snapshot save backup.db", "save and verify this host's etcd"),
-        Example("drill", "sudo backstay drill backup.db", "prove that a real etcd starts on it"),
+        Example("drill", "sudo backstay drill backup.db", "test the backup in a real etcd"),
     ),
     "Set it up": (
-        Example("config init", "sudo backstay config init --to DIR", "choose where backups go, and when"),
-        Example("deploy systemd", "sudo backstay deploy systemd --start", "back up now, and then on schedule"),
+        Example("config init", "sudo backstay config init --to DIR", "configure storage and schedule"),
+        Example("deploy systemd", "sudo backstay deploy systemd --start", "back up now and on a schedule"),
     ),
-    "See that it works": (Example("status", "sudo backstay status", "OK, or what is wrong"),),
+    "See that it works": (Example("status", "sudo backstay status", "check that backups are healthy"),),
     "Look inside": (
-        Example("console", "sudo backstay console", "backups and changes in the browser"),
-        Example("kube get", "sudo backstay kube get backup.db pods -A", "objects, as kubectl shows them"),
-        Example("kube shell", "sudo backstay kube shell backup.db", "kubectl, helm and k9s on a backup"),
-        Example("kube top", "sudo backstay kube top live", "why the database is large"),
+        Example("console", "sudo backstay console", "browse backups and changes"),
+        Example("kube get", "sudo backstay kube get backup.db pods -A", "list objects, like kubectl get"),
+        Example("kube shell", "sudo backstay kube shell backup.db", "use kubectl, helm or k9s on it"),
+        Example("kube top", "sudo backstay kube top live", "show what is using database space"),
     ),
     "Get something back": (
-        Example("kube restore", "sudo backstay kube restore -n NAME", "a deleted namespace"),
-        Example("restore", "sudo backstay restore --to old.db", "a backup, as a file"),
+        Example("kube restore", "sudo backstay kube restore -n NAME", "restore a deleted namespace"),
+        Example("restore", "sudo backstay restore --to old.db", "restore a backup to a file"),
     ),
     "Recover": (
-        Example("doctor", "sudo backstay doctor", "what is wrong, and the next command"),
-        Example("recover", "sudo backstay recover", "bring a dead control plane back"),
+        Example("doctor", "sudo backstay doctor", "diagnose etcd and suggest a fix"),
+        Example("recover", "sudo backstay recover", "restore a failed control plane"),
     ),
 }
-EVERYDAY = ("status", "list", "backup", "verify", "tag", "hold", "delete", "run")
-"""The commands and groups with which `--help` begins."""
-_WHICH_TEST = "To test a backup, take `drill`. `verify` is quicker, and starts no etcd."
-_MORE = ("serve", "ctl", "kube", "lab")
-"""The other commands and groups that get a line of their own."""
+JOBS: dict[str, tuple[str, ...]] = {
+    "Get started": ("demo", "config init", "deploy systemd"),
+    "Take and manage backups": ("backup", "run", "snapshot save", "list", "hold", "delete", "copy", "recipient"),
+    "Monitor and test backups": ("status", "drill", "verify", "report", "silence"),
+    "Inspect data": ("console", "kube get", "kube shell", "kube top"),
+    "Restore": ("kube restore", "restore", "recover"),
+    "Troubleshoot and maintain etcd": ("doctor", "explain", "defragment"),
+}
+"""The commands and groups that `--help` describes, by job. Specialist commands appear only in `--help-all`."""
 
 
 def first_page() -> str:
@@ -62,11 +67,11 @@ def first_page() -> str:
     lines = [PURPOSE, ""]
     for title, examples in STEPS.items():
         lines += [title, *(f"  {example.line:<{width}}  {example.effect}" for example in examples)]
-    return "\n".join([*lines, "", "Practise: backstay lab. Run an etcd: backstay serve. More: backstay --help."])
+    return "\n".join([*lines, "", "Training: backstay lab. Run etcd: backstay serve. Help: backstay --help."])
 
 
 class RootGroup(LazyGroup):
-    """The top of the command tree, whose help fits one screen."""
+    """The top of the command tree, whose help lists only the common commands."""
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
@@ -94,31 +99,19 @@ class RootGroup(LazyGroup):
             return
         self.format_usage(ctx, formatter)
         formatter.write(f"\n{PURPOSE}\n\n")
-        described = self._write_sections(formatter)
-        formatter.write_heading("Other commands")
-        with formatter.indentation():
-            formatter.write_text(", ".join(sorted(set(self.list_commands(ctx)) - described)))
-        formatter.write("\n`backstay --help-all` describes every command, and the options for all of them.\n")
-        formatter.write("`backstay help COMMAND` shows the options and examples of one command.\n")
+        self._write_jobs(formatter)
+        formatter.write("\nRun `backstay --help-all` to list all commands and the global options.\n")
+        formatter.write("Run `backstay help COMMAND` to see a command's options and examples.\n")
 
-    def _write_sections(self, formatter: click.HelpFormatter) -> set[str]:
-        """Describe the everyday commands, and then those of the steps. Returns the names that have got a line."""
+    def _write_jobs(self, formatter: click.HelpFormatter) -> None:
+        """Write one section for each job, with the summaries aligned across all sections."""
         rows = {name: (f"{name} ...", summary) for name, summary in self.summaries.items()}
         rows |= {path: (path, entry.summary) for path, entry in self.below().items()}
-        steps = {
-            title: tuple(example.path for example in examples if example.path not in EVERYDAY)
-            for title, examples in STEPS.items()
-        }
-        sections = {"Every day": EVERYDAY, **steps, "More": _MORE}
-        described = {name for names in sections.values() for name in names if name in rows}
-        width = max((len(rows[name][0]) for name in described), default=0)
-        for title, names in sections.items():
-            own = [rows[name] for name in names if name in rows]
-            if not own:
+        sections = {title: [rows[name] for name in names if name in rows] for title, names in JOBS.items()}
+        width = max((len(label) for section in sections.values() for label, _ in section), default=0)
+        for title, section in sections.items():
+            if not section:
                 continue
             formatter.write_heading(title)
             with formatter.indentation():
-                formatter.write_dl([(label.ljust(width), summary) for label, summary in own])
-                if names is EVERYDAY:
-                    formatter.write_text(_WHICH_TEST)
-        return described
+                formatter.write_dl([(label.ljust(width), summary) for label, summary in section])

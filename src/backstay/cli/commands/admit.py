@@ -38,19 +38,21 @@ from backstay.resolve.kits import KitFile
 )
 @switch_option(
     "--maintainer",
-    help="Create a key for deleting backups (`retention`, `run --identity`). `backup` does not use this key.",
+    help="Create a maintenance key, which is used to delete backups (`retention`, `run --identity`). `backup` does "
+    "not use this key.",
 )
 @copies_argument()
 def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, maintainer: bool) -> int:
-    """Create signing keys for this host, keep them in --state-dir, and make every copy trust them, or only REPO. The command reads
-    the recovery kit (--root-key), but saves no secret from it. The exit status is 3 if a copy was left out.
+    """Create signing keys for this host in --state-dir and register them as trusted in every repository, or only in REPO. The
+    command reads the recovery kit (--root-key) but does not save any secrets from it. The exit status is 3 if a repository was
+    skipped.
 
-    Each host signs its backups with its own key, so that you can revoke one host (`backstay revoke`) and keep the others. On a
-    revoked host, this command creates a new key. If `backstay maintainers` has limited who may delete backups, this command grants
-    that right only with --maintainer.
+    Each host signs its backups with a separate key, so you can revoke one host (`backstay revoke`) without affecting the others. On
+    a revoked host, this command creates a new key. If `backstay maintainers` has restricted which hosts may delete backups, this
+    command grants that permission only with --maintainer.
 
-    The last backup of a host that is gone does not expire by itself. This command compares it with the later backups, and releases
-    it if they continue it. It does so on a host that is already admitted, too.
+    The last backup of a decommissioned host does not expire automatically. This command compares that backup with the later ones
+    and allows it to expire if they continue its history. The comparison also runs on a host that is already admitted.
     """
     copies = call.all_copies()
     label = require_label(writer) if writer else _label_in_all(call, copies, is_maintainer=maintainer)
@@ -60,14 +62,14 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
         known = admitted_writer(place.repository, state)
         if known is not None and writer not in ("", known.label):
             raise errors.TargetExists(
-                f"the repository already trusts the key of this host, with the name `{known.label}`",
+                f"the repository already trusts this host's key under the name `{known.label}`",
                 where=place.repository.store.location,
-                next_step="nothing to do: this host can already sign with this key",
+                next_step="no action is needed, because this host can already sign with this key",
             )
         admitted = known or _admit(call, place, state, kit, label, may_number=not writer, is_maintainer=maintainer)
         released = () if call.dry_run or maintainer else _inherit(call, copies, place.name, kit)
         if known is not None:
-            text = f"This host is already admitted as {known.label}" + ("" if released else "; nothing was changed")
+            text = f"This host is already admitted as {known.label}" + ("" if released else "; no changes were made")
             return Outcome(
                 {"label": known.label, "key": known.key, "released": [*released], "changed": bool(released)}, text
             )
@@ -75,7 +77,7 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
         word = "Would admit" if call.dry_run else "Admitted"
         return Outcome(
             {"label": admitted.label, "key": key, "released": [*released], "changed": not call.dry_run},
-            f"{word} {admitted.label}; its key is kept in {state.original.directory}",
+            f"{word} {admitted.label}; its key is stored in {state.original.directory}",
         )
 
     return show_outcomes(call, copies, call.change_trust(root_key, work, copies))
@@ -97,8 +99,8 @@ def _label_in_all(call: RepositoryCall, copies: AllCopies, *, is_maintainer: boo
         if call.location:
             revoke = suggest(OWN, "backstay revoke {} {} --root-key KIT", call.name, usual)
         call.reporting.note(
-            f"the repository already has another key with the name `{usual}`; if that key is lost and not yet revoked, run "
-            f"`{revoke}`, where KIT is your recovery kit"
+            f"the repository already has another key named `{usual}`; if that key has been lost and is not yet "
+            f"revoked, run `{revoke}`, where KIT is your recovery kit"
         )
     return free_label(usual, taken)
 
@@ -126,5 +128,5 @@ def _inherit(call: RepositoryCall, copies: AllCopies, name: str, kit: KitFile) -
     access = copies.access_to(name)
     released = inherit_backups(location, access, kit, call.clock, call.reporting, call.reporting.watch())
     for backup in released:
-        call.reporting.note(f"a later backup continues {backup}, which can now expire")
+        call.reporting.note(f"{backup} can now expire, because a later backup continues its history")
     return released

@@ -41,10 +41,10 @@ lazy from backstay.resolve.signing_keys import signing_keys
 @repository_command(
     examples="""
     backstay archive /mnt/backups --cluster prod-1
-    # every cluster of backstay.toml whose tier has an archive
+    # archive every cluster in backstay.toml whose tier sets `archive`
     backstay archive
     backstay archive s3://bucket/etcd --endpoints https://10.0.0.1:2379,https://10.0.0.2:2379
-    # then, at any time
+    # later, restore to a point in time
     backstay restore /mnt/backups --at 2026-12-24T14:07:11 --to restored.db --identity operator.key
     """,
     changes=True,
@@ -54,7 +54,7 @@ lazy from backstay.resolve.signing_keys import signing_keys
     "--cluster",
     default="",
     metavar="NAME",
-    help="The name of the cluster; default: `etcd`. If REPO is a name from backstay.toml, the default comes from that file.",
+    help="The name of the cluster. Default: taken from backstay.toml if REPO is defined there, otherwise `etcd`.",
 )
 @click.option(
     "--scratch",
@@ -67,25 +67,25 @@ lazy from backstay.resolve.signing_keys import signing_keys
     type=click.FloatRange(1),
     default=1.0,
     hidden=True,
-    help="For demonstrations: time runs this many times faster.",
+    help="Speed up the clock by this factor, for demonstrations.",
 )
 @click.argument("repository", required=False, default="", metavar="[REPO]")
 def command(
     call: RepositoryCall, *, cluster: str, scratch: Path | None, scale: float, connection: ConnectionSettings
 ) -> None:
-    """Store every change of a running etcd in REPO within seconds, until the command is stopped. `restore --at` can restore each
-    second that `list --archive` shows. Old changes expire, and the last ten seconds or so may be missing.
+    """Continuously archive the changes of a running etcd to REPO, for point-in-time recovery. `restore --at` can restore to any
+    second in the periods that `list --archive` shows. Old changes expire, and roughly the last ten seconds may be missing.
 
-    The command only reads etcd. It begins with a backup, unless this host has made one. Keep using `backstay run` or
-    `backstay backup` on this host: a restore replays all changes since the last backup, so frequent backups keep it fast. After a
-    crash or an outage, the command continues where it stopped, if etcd still has the later revisions. Otherwise it leaves a gap
-    and makes a new backup.
+    The command runs until it is stopped and never writes to etcd. It starts by taking a backup, unless this host has already taken
+    one. Keep running `backstay run` or `backstay backup` on this host: a restore replays all changes since the last backup, so
+    frequent backups keep it fast. After a crash or an outage, archiving resumes where it stopped if etcd still has the later
+    revisions. Otherwise the command leaves a gap in the archive and takes a new backup.
 
-    While REPO is unreachable, up to 2 GiB of changes wait in --state-dir. If you omit the argument REPO, the command archives each
-    cluster for which backstay.toml sets `archive`. `backstay run` archives such a cluster too, unless you give it --once or
-    --identity.
+    While REPO is unreachable, up to 2 GiB of changes are buffered in --state-dir. If REPO is omitted, the command archives every
+    cluster that has `archive` set in backstay.toml. `backstay run` also archives these clusters, unless it is started with --once
+    or --identity.
 
-    If you can afford to lose the changes since the last backup, `backstay run` without an archive is enough.
+    If you can afford to lose the changes since the last backup, `backstay run` without a change archive is sufficient.
     """
     stopped = threading.Event()
     if not call.location:
@@ -98,7 +98,9 @@ def command(
         with call.opened() as opened:
             root = newest_root(archive_directory(call.state(opened).directory, cluster))
         what = "a new backup" if root is None else f"the backup {root.lineage}-{root.sequence}"
-        call.show({"cluster": cluster, "follows": what}, lambda: f"Would follow {cluster} from {what} on")
+        call.show(
+            {"cluster": cluster, "follows": what}, lambda: f"Would archive changes to {cluster}, starting from {what}"
+        )
         return
     _stop_by_signals(stopped)
     reports = _Reports(call, cluster)
@@ -141,15 +143,15 @@ def _keep_configured(
     archived = [configured for configured in chosen if configured.tier.archive is not None]
     if not archived:
         raise errors.Usage(
-            f"the archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
+            f"the change archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
-            next_step=f'in {file}, add `archive = "7d"` to the section of the cluster\'s tier. A built-in tier has no section. '
-            'In that case, add a section `[tiers.mine]` with two lines, `like = "BUILT-IN-TIER"` and `archive = "7d"`. Then write '
-            '`tier = "mine"` into the section of the cluster',
+            next_step=f'in {file}, add `archive = "7d"` to the section for the cluster\'s tier. If the cluster uses a '
+            'built-in tier, which has no section, add a `[tiers.mine]` section containing `like = "BUILT-IN-TIER"` '
+            'and `archive = "7d"`, and then set `tier = "mine"` in the cluster\'s section',
         )
     names = [configured.name for configured in archived]
     if call.dry_run:
-        call.show({"clusters": names}, lambda: f"Would follow {', '.join(names)}")
+        call.show({"clusters": names}, lambda: f"Would archive changes to {', '.join(names)}")
         return
     access = call.access.of(configuration)
     keys = signing_keys((), access.environment)
@@ -168,7 +170,7 @@ def _keep_configured(
             archives.keep(archived_cluster.name, copies, reached, access.state_directory, tell)
         while not stopped.wait(1):
             archives.require_trusted()
-    call.show({"clusters": names}, lambda: f"Followed {', '.join(names)}")
+    call.show({"clusters": names}, lambda: f"Archived changes to {', '.join(names)}")
 
 
 class _Reports:
@@ -185,13 +187,13 @@ class _Reports:
     def first_backup(self, point: str) -> None:
         """Report the backup with which the archive begins."""
         self._call.reporting.note(
-            f"the archive of the changes of {self._cluster} needs a backup to start from, so backstay made one: {point}"
+            f"took an initial backup as the starting point for the change archive of {self._cluster}: {point}"
         )
 
     def backup(self, point: str) -> None:
         """Report a new backup, which was needed because the archive could not continue."""
         self._call.reporting.note(
-            f"the archive of {self._cluster} needed a new backup to continue, so backstay made one: {point}"
+            f"took a new backup so that the change archive of {self._cluster} can continue: {point}"
         )
 
     def status(self, status: FollowerStatus) -> None:
@@ -201,13 +203,13 @@ class _Reports:
         self._status = status
         self._progress.finish()
         if status.known is not None:
-            waiting = f", {size_text(status.waiting_bytes)} to send" if status.waiting_bytes else ""
+            waiting = f", {size_text(status.waiting_bytes)} waiting to be uploaded" if status.waiting_bytes else ""
             known = f"{time_plain(status.known)}, revision {status.revision}"
-            self._progress.begin(f"{self._cluster}: followed to {known}{waiting}", None)
+            self._progress.begin(f"{self._cluster}: captured changes up to {known}{waiting}", None)
         if status.problem is None:
             if self._reported:
                 self._call.reporting.note(
-                    f"the last reported problem is over: the archive stores the changes of {self._cluster} again"
+                    f"the previous problem is resolved, and changes to {self._cluster} are being archived again"
                 )
             self._reported.clear()
         elif str(status.problem) not in self._reported:
@@ -233,7 +235,7 @@ class _Reports:
         """The last status for people."""
         found = self._status
         if found is None:
-            return f"{self._cluster} was not followed"
+            return f"{self._cluster} was not archived"
         known = "-" if found.known is None else f"{time_plain(found.known)}, revision {found.revision}"
         waiting = f"{found.waiting} objects, {size_text(found.waiting_bytes)}"
-        return pairs([("Cluster", self._cluster), ("Followed to", known), ("Not sent yet", waiting)])
+        return pairs([("Cluster", self._cluster), ("Captured up to", known), ("Pending upload", waiting)])

@@ -101,35 +101,35 @@ class _NewBackup:
     "source",
     default=LIVE,
     metavar="FILE|DIR|live",
-    help="What to back up: a snapshot file, a data directory, or `live` (the default) for the running etcd.",
+    help="The source to back up: a snapshot file, a data directory, or `live` (the default) for the running etcd.",
 )
 @click.option(
     "--cluster",
     default="",
     metavar="NAME",
-    help="The name of the cluster. The default comes from backstay.toml, or is `etcd`.",
+    help="The name of the cluster. Default: taken from backstay.toml, otherwise `etcd`.",
 )
 @click.option(
-    "--tag", multiple=True, metavar="TEXT", help="A name by which you can find the backup later; may be repeated."
+    "--tag", multiple=True, metavar="TEXT", help="A tag that you can use to select the backup later; may be repeated."
 )
 @click.option("--hold", is_flag=True, help="Protect the backup from deletion until you run `backstay hold remove`.")
 @click.option(
-    "--reason", default="", metavar="TEXT", help="Why --hold protects the backup. Default: the text of --tag."
+    "--reason", default="", metavar="TEXT", help="The reason to record for --hold. Default: the value of --tag."
 )
 @click.option(
     "--with-companions",
     "companions",
     multiple=True,
     metavar="LAYOUT|PATH",
-    help=f"Also store the certificates and settings of this kind of installation ({', '.join(LAYOUTS)}), or the files at PATH; "
-    "may be repeated.",
+    help=f"Also store the control-plane files for this type of installation ({', '.join(LAYOUTS)}), or the files at "
+    "PATH; may be repeated.",
 )
 @click.option(
     "--companion-recipient",
     "companion_recipients",
     multiple=True,
     metavar="AGE1...",
-    help="Only the owners of these age keys can decrypt the files of --with-companions; may be repeated.",
+    help="Encrypt the --with-companions files so that only these age keys can decrypt them; may be repeated.",
 )
 @click.option(
     "--scratch",
@@ -153,21 +153,22 @@ def command(
     adopt_log: bool,
     connection: ConnectionSettings,
 ) -> int:
-    """Make a backup now: one snapshot, for every copy in backstay.toml, or only for REPO. Most backups store only what is new since
-    the last one, but each backup restores everything.
+    """Take a backup now and store it in every repository in backstay.toml, or only in REPO. Most backups are incremental, but each
+    one can restore the complete database.
 
-    The source is verified first, and refused if it is damaged. This host remembers its last backup in --state-dir; if that record
-    is lost, the next backup stores everything again. No identity (secret key) is needed. The exit status is 3 if the backup was
-    made with a warning, for example because etcd has lost data since the last backup, or because one copy could not be reached.
+    The source is verified first and rejected if it is corrupt. This host records its last backup in --state-dir; if that record is
+    lost, the next backup is a full one. No identity (private key) is required. The exit status is 3 if the backup succeeded with a
+    warning, for example because etcd has lost data since the last backup or because one repository was unreachable.
 
-    --with-companions also stores the files that a restore of the control plane needs: certificates, static manifests, the
-    EncryptionConfiguration, kubeconfigs and tokens. --companion-recipient encrypts these files for another public key. Then a
-    person can restore etcd's data without getting the cluster's private keys.
+    --with-companions also stores the control-plane files needed for a restore: certificates, static pod manifests, the
+    EncryptionConfiguration, kubeconfigs and tokens. --companion-recipient encrypts these files to a different public key, so that
+    an operator can restore etcd's data without gaining access to the cluster's private keys.
 
-    If backstay.toml has the cluster and REPO, the command uses the settings of that file, also its `companions`. Without REPO,
-    it is `backstay run --now` without the drill, and tags are not encrypted. Another source or other companions need REPO.
+    If the cluster and REPO are defined in backstay.toml, the command uses the settings from that file, including `companions`.
+    Without REPO, it is equivalent to `backstay run --now` without the restore test, and tags are not encrypted. To back up a
+    different source or different control-plane files, you must specify REPO.
 
-    For backups on a schedule, use `backstay run`; for a plain file, `backstay snapshot save`.
+    For scheduled backups, use `backstay run`; to save a plain file, use `backstay snapshot save`.
     """
     for word in tag:
         require_tag(word)
@@ -247,9 +248,10 @@ def _with_repository(call: RepositoryCall) -> RepositoryCall:
     names = [named.entry.name for named in configured_repositories(call.access.config, call.environment)]
     if len(names) != 1:
         raise errors.Usage(
-            "you must specify the repository, or a cluster of backstay.toml",
-            why="all copies get only the backup of such a cluster, with its own endpoints and companions",
-            next_step=f"add --cluster NAME, or one of these repositories: {', '.join(names) or 'none'}",
+            "you must specify a repository or a cluster defined in backstay.toml",
+            why="backing up to all repositories is supported only for a configured cluster, using its configured "
+            "endpoints and control-plane files",
+            next_step=f"add --cluster NAME, or specify one of these repositories: {', '.join(names) or 'none'}",
         )
     return _call_for(call, names[0])
 
@@ -269,7 +271,9 @@ def _finish(call: RepositoryCall, new: _NewBackup, why: str, public_tags: Sequen
     warnings = [*new.warnings, *unlocked]
     warn_of(dict.fromkeys(warnings), call.reporting)
     for name, problem in new.failures.items():
-        call.reporting.warn(f"{name} did not get the backup: {problem}; {problem.next_step}", code=problem.kind.code)
+        call.reporting.warn(
+            f"the backup was not saved to {name}: {problem}; {problem.next_step}", code=problem.kind.code
+        )
     call.show(
         {**_as_data(new), "held": is_held},
         lambda: _as_text(new, why if is_held else "", in_full=call.reporting.verbose),
@@ -287,7 +291,7 @@ def _hold(call: RepositoryCall, new: _NewBackup, why: str) -> tuple[bool, list[F
         _, unlocked = copies.add_hold(new.backup, why, None)
     named = arguments(filter(None, (call.name, new.backup.first.id)))
     again = suggest(OWN, "backstay hold add {} --reason {}", named, why)
-    warn_of_failures(copies, call.reporting, "has the backup, but it is NOT protected from deletion", again=again)
+    warn_of_failures(copies, call.reporting, "contains the backup, but it is NOT protected from deletion", again=again)
     return not copies.failures, unlocked
 
 
@@ -297,7 +301,7 @@ def _tag(call: RepositoryCall, new: _NewBackup, tag: str) -> bool:
     with suppress(errors.BackstayError):  # `failures` has it
         copies.add_tag(new.backup, tag)
     again = suggest(OWN, "backstay tag {} {}", new.backup.first.id, tag)
-    warn_of_failures(copies, call.reporting, "has the backup, but not its tag", again=again)
+    warn_of_failures(copies, call.reporting, "contains the backup, but the tag was not added", again=again)
     return not copies.failures
 
 
@@ -329,12 +333,12 @@ def _reason(hold: bool, reason: str, tags: tuple[str, ...]) -> str:
     """The reason to protect the backup; empty without --hold. Raises `Usage`."""
     if reason and not hold:
         raise errors.Usage(
-            "--reason works only together with --hold",
+            "--reason can only be used with --hold",
             where="--reason",
-            next_step="add --hold to protect the backup from deletion, or leave out --reason",
+            next_step="add --hold to protect the backup from deletion, or omit --reason",
         )
     if len(reason) > LONGEST_REASON:
-        raise errors.Usage(f"the text of --reason must have at most {LONGEST_REASON} characters", where="--reason")
+        raise errors.Usage(f"--reason must not be longer than {LONGEST_REASON} characters", where="--reason")
     return (reason.strip() or ", ".join(tags)[:LONGEST_REASON] or "protected from the beginning") if hold else ""
 
 
@@ -361,7 +365,7 @@ def _as_text(new: _NewBackup, why_held: str, *, in_full: bool) -> str:
     parts += [f"tag {tag}" for tag in new.tags]
     text = paragraph(printable(f"Saved to {enumerated(new.stored)}: {', '.join(parts)}."))
     if why_held:
-        text += "\n" + paragraph(printable(f"Held: {why_held}"))
+        text += "\n" + paragraph(printable(f"Hold reason: {why_held}"))
     if not in_full:
         return text
     rows = [] if first.manifest is None else point_rows(first.manifest, first.facts, new.tags)
@@ -393,6 +397,6 @@ def _plan_text(plan: BackupPlan, companions: int, places: Sequence[str]) -> str:
             ("To", enumerated(places)),
             ("Keys", f"{plan.keys} in {plan.records} records"),
             ("Would store", what),
-            *((("Other files", f"{companions} files"),) if companions else ()),
+            *((("Control-plane files", f"{companions} files"),) if companions else ()),
         ]
     )

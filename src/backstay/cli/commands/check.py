@@ -19,15 +19,15 @@ from backstay.snapshot.verification_level import Level
     backstay check s3://bucket/etcd --read-data
     """
 )
-@switch_option("--read-data", help="Also read every file; a wrong SHA-256 gives exit status 4.")
+@switch_option("--read-data", help="Also read every file, and exit with status 4 on a SHA-256 mismatch.")
 def check(call: RepositoryCall, *, read_data: bool) -> int:
-    """Check that REPO is complete: each backup is signed, none is missing from the sequence, and all files of each backup exist.
-    No key is needed.
+    """Check that REPO is complete: every backup is signed, none is missing from the sequence, and all of their files exist. No
+    private key is required.
 
-    The exit status is 4 for a missing file or a wrong size, and 6 for a wrong signature or order of backups.
-    Damage is recorded, so that no new backup builds on it; `backstay repair` repairs it.
+    The exit status is 4 if a file is missing or has the wrong size, and 6 if a signature or the order of backups is invalid. Any
+    corruption is recorded so that new backups do not depend on the affected data; use `backstay repair` to fix it.
 
-    To prove that the backups decrypt and restore, use `backstay verify`.
+    To verify that the backups can be decrypted and restored, use `backstay verify`.
     """
     level = Level.INTACT if read_data else Level.LISTED
     with call.progress() as progress, call.opened(writes=True) as opened:

@@ -44,24 +44,26 @@ from backstay.text.values import size_text
     """,
     changes=True,
 )
-@switch_option("--switch", help="Move REPO: after the copy, put TARGET in its place in backstay.toml.")
+@switch_option(
+    "--switch", help="Move the repository: after copying, replace the location of REPO with TARGET in backstay.toml."
+)
 @click.argument("target", metavar="TARGET")
 def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
     """Copy REPO to TARGET, which must be an empty location or an earlier copy of the same repository.
 
-    Only missing files are copied, and each one is verified on its way. Encrypted backups stay encrypted, and no identity is needed.
-    An interrupted copy continues where it ended. Delete old backups in REPO, not in TARGET. After the next copy,
-    `backstay retention sweep TARGET --only-declared` deletes the same backups in TARGET. Holds and locks are copied too. If REPO is
-    lost, change its location in backstay.toml to TARGET: the backups go on there.
+    Only missing files are copied, and each file is verified in transit. Backups stay encrypted, so no private key is required. An
+    interrupted copy resumes where it stopped. Holds and locks are also copied. Delete old backups in REPO rather than in TARGET;
+    after the next copy, `backstay retention sweep TARGET --only-declared` deletes the same backups from TARGET. If REPO is lost,
+    change its location in backstay.toml to TARGET to continue backing up there.
 
-    A repository in backstay.toml uses its saved credentials, and the other side uses the credentials of the shell. You can
-    also add _FOR_SOURCE or _FOR_TARGET to the name of a variable, as in AWS_ACCESS_KEY_ID_FOR_TARGET.
+    A repository defined in backstay.toml uses its saved credentials, and the other location uses the credentials from your shell.
+    You can also append _FOR_SOURCE or _FOR_TARGET to the name of an environment variable, as in AWS_ACCESS_KEY_ID_FOR_TARGET.
 
-    With --switch, every file at TARGET is verified, and corrupt files are repaired from REPO. Backups continue during the copy
-    and are included. Commands that read the old location afterwards report the move.
+    With --switch, every file at TARGET is verified, and corrupt files are repaired from REPO. Backups continue during the copy and
+    are included in it. Afterwards, commands that read the old location report that the repository has moved.
 
-    The exit status is 3 if a corrupt file of the archive was skipped, or if TARGET has `lock = true` and could not be locked. With
-    --switch, it is also 3 if a file is corrupt or missing at both locations.
+    The exit status is 3 if a corrupt file in the change archive was skipped, or if TARGET has `lock = true` and could not be
+    locked. With --switch, it is also 3 if a file is corrupt or missing at both locations.
     """
     found = look_up(target, call.access.config, call.access.environment, Path())
     location = found.entry.location if found is not None else target
@@ -132,7 +134,7 @@ def _offer_switch(call: RepositoryCall, report: CopyReport, target: str) -> None
     """Only after the first copy: a job that updates a copy every night has no use for it."""
     if call.access.named is not None and not report.plan.present:
         command = suggest(OWN, "backstay copy {} {} --switch", call.name, target)
-        call.reporting.note(f"if the backups of {call.name} are to go there from now on, run `{command}`")
+        call.reporting.note(f"to make this the new location of {call.name} for future backups, run `{command}`")
 
 
 def _switch(call: RepositoryCall, move: Move, job: Switch, source: Repository, access: Access) -> int:
@@ -149,19 +151,23 @@ def _switch(call: RepositoryCall, move: Move, job: Switch, source: Repository, a
     for host in report.other_hosts:
         if host not in report.backup_hosts:
             call.reporting.warn(
-                f"{host} may use {move.name} too, as a maintenance host: change the location in its backstay.toml"
+                f"{host} may also use {move.name} as a maintenance host; update the location in its backstay.toml"
             )
     if report.note_failure:
         call.reporting.warn(
-            f"the old location has no forwarding note, so a recovery from there would not report the move: {report.note_failure}"
+            "could not store a forwarding note at the old location, so a recovery from there would not report the "
+            f"move: {report.note_failure}"
         )
     if report.kept_slots:
-        call.reporting.warn("a removed key still opens earlier backups there, because the storage has kept its files")
+        call.reporting.warn(
+            "a removed key can still decrypt earlier backups at the new location, because the storage backend did "
+            "not delete its key files"
+        )
     if report.damage:
         verify = suggest(OWN, "backstay verify {} --all", move.name)
         call.reporting.warn(
-            f"files are corrupt or missing at both locations ({len(report.damage)} in all, such as `{report.damage[0]}`); keep "
-            f"the old location, and run `{verify}` to see which backups are affected"
+            f"files are corrupt or missing at both locations ({len(report.damage)} in total, including "
+            f"`{report.damage[0]}`); keep the old location and run `{verify}` to see which backups are affected"
         )
     lacks_locks = _warn_of_locks(call, unlocked, move.source)
     return ExitStatus.WARNINGS if report.damage or report.kept_slots or lacks_locks else ExitStatus.OK
@@ -171,16 +177,18 @@ def _switch_text(move: Move, report: SwitchReport, access: Access) -> str:
     rows = [("Repaired", f"{counted(len(report.repaired), 'corrupt object')} at the target")] if report.repaired else []
     lagging = [host for host in report.backup_hosts if host in report.other_hosts]
     if move.is_done:
-        rows.append(("Switched", f"{move.file} already has this location for {move.name}"))
+        rows.append(("Switched", f"{move.file} already uses this location for {move.name}"))
     else:
-        rows.append(("Switched", f"{move.name} in {move.file}. Nothing deletes the backups at the old location"))
+        rows.append(
+            ("Switched", f"{move.name} in {move.file}. Backups at the old location will not be deleted automatically")
+        )
     if lagging:
         rows.append(("Not switched", f"{enumerated(lagging)}, until you run the command below"))
     following: list[Command] = []
     for cluster in move.clusters:
         if lagging:
             deploy = "backstay deploy systemd {} --hosts {} --start"
-            following.append(suggest(OWN, deploy, cluster, ",".join(report.backup_hosts), note="all hosts switch too"))
+            following.append(suggest(OWN, deploy, cluster, ",".join(report.backup_hosts), note="switches all hosts"))
         else:
             following += next_commands(move.file, cluster, report.unsaved)
     parts = [
@@ -203,7 +211,7 @@ def _warn_of_locks(call: RepositoryCall, unlocked: Sequence[Finding], entry: Nam
     """Warn about locks that could not be set, and return whether `entry` requires them."""
     for finding in unlocked:
         call.reporting.warn(
-            f"the backups in the copy are not locked against deletion: {finding.evidence}", code=finding.code
+            f"the copied backups are not locked against deletion: {finding.evidence}", code=finding.code
         )
     return bool(unlocked) and entry is not None and entry.entry.lock
 
@@ -211,13 +219,15 @@ def _warn_of_locks(call: RepositoryCall, unlocked: Sequence[Finding], entry: Nam
 def _warn_of_damage(call: RepositoryCall, report: CopyReport, target: str) -> None:
     if absent := report.plan.absent:
         call.reporting.warn(
-            f"the source repository lacks files that its backups need (number of missing files: {len(absent)}), so the "
-            f"copy lacks them too; run `{suggest(OWN, 'backstay verify {} --all', call.location)}` to see which backups are damaged"
+            f"the source repository is missing files that its backups need ({len(absent)} in total), so they are also "
+            f"missing from the copy; run `{suggest(OWN, 'backstay verify {} --all', call.location)}` to see which "
+            "backups are affected"
         )
     if damaged := report.damaged_batches:
         call.reporting.warn(
-            f"damaged files of the archive were not copied ({len(damaged)} in all, such as `{damaged[0]}`); to see whether any "
-            f"changes are lost, run `{suggest(OWN, 'backstay verify {} --all --identity FILE', target)}`"
+            f"corrupt files in the change archive were not copied ({len(damaged)} in total, including "
+            f"`{damaged[0]}`); to check whether any changes were lost, run "
+            f"`{suggest(OWN, 'backstay verify {} --all --identity FILE', target)}`"
         )
 
 
@@ -251,7 +261,7 @@ def _text(plan: CopyPlan, word: str, more: Sequence[tuple[str, str]] = ()) -> st
             ("From", plan.source),
             ("To", plan.target),
             (word, f"{len(plan.missing)} objects, {size_text(plan.missing_bytes)}, for {plan.points} backups"),
-            ("There already", f"{plan.present} objects"),
+            ("Already present", f"{plan.present} objects"),
             *more,
         ]
     )

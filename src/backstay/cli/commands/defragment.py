@@ -24,35 +24,37 @@ from backstay.text.values import size_text
 @own_command(
     examples="""
     backstay defragment --dry-run
-    # after the alarm NOSPACE: compact old revisions first, or little space becomes free
+    # after a NOSPACE alarm, compact old revisions first to free more space
     backstay defragment --compact
     backstay defragment /var/lib/etcd
     """,
     changes=True,
 )
 @connection_options
-@switch_option("--compact", help="First compact: remove all revisions but the newest of each key. Ignored with DIR.")
-@switch_option("--allow-unsaved", help="Compact even if the latest changes cannot be saved in any repository.")
+@switch_option(
+    "--compact", help="Compact first, keeping only the latest revision of each key. Ignored if DIR is given."
+)
+@switch_option("--allow-unsaved", help="Compact even if the latest changes cannot be saved to any repository.")
 @click.argument("directory", required=False, type=click.Path(path_type=Path), metavar="[DIR]")
 def command(
     call: Call, *, directory: Path | None, compact: bool, allow_unsaved: bool, connection: ConnectionSettings
 ) -> None:
-    """Return the unused space in etcd's database to the disk.
+    """Defragment the etcd database to reclaim unused disk space, one member at a time.
 
-    A member answers no requests while its database is rewritten, which takes about a second for 100 MB. So all members must be
-    healthy. Followers come first and the leader last, each after the previous one serves again. The leader first transfers its
-    leadership, unless the cluster is so busy that the transfer would drop writes. Finally, the alarm NOSPACE is cleared. A lock in
-    etcd prevents a second run at the same time, except during the alarm NOSPACE. To defragment on a schedule, set `defragment` in
-    backstay.toml.
+    All members must be healthy, because a member does not respond to requests while its database is being rewritten (about one
+    second per 100 MB). Followers are defragmented first and the leader last, each after the previous member is accepting requests
+    again. The leader first transfers leadership, unless the cluster is so busy that the transfer would drop writes. Finally, the
+    NOSPACE alarm is cleared. A lock in etcd prevents concurrent runs, except while the NOSPACE alarm is active. To defragment on a
+    schedule, set `defragment` in backstay.toml.
 
-    If backstay.toml archives the changes of this cluster, --compact saves the latest ones first. If no repository accepts them,
-    the command stops, unless etcd is running out of space.
+    If backstay.toml enables the change archive for this cluster, --compact archives the latest changes first. If they cannot be
+    saved to any repository, the command aborts, unless etcd is running out of space.
 
-    With DIR, the command rewrites the database of a stopped member instead.
+    If DIR is given, the command defragments the database of a stopped member instead.
     """
     if directory is not None:
         if compact:
-            call.reporting.warn("--compact is ignored with a directory, so old revisions stay")
+            call.reporting.warn("--compact is ignored for a data directory, so old revisions are kept")
         _of_directory(directory, dry_run=call.dry_run, output=call.output)
         return
     clock = call.clock
@@ -71,8 +73,10 @@ def command(
     def report(member: Defragmented) -> None:
         done.append(member)
         if member.new_leader:
-            call.reporting.note(f"member {member.name} has transferred the leadership to {member.new_leader}")
-        call.reporting.note(f"member {member.name} is defragmented and answers again", endpoint=member.endpoint)
+            call.reporting.note(f"member {member.name} transferred leadership to {member.new_leader}")
+        call.reporting.note(
+            f"member {member.name} has been defragmented and is responding again", endpoint=member.endpoint
+        )
 
     override = ALLOWED_BY_OPTION if allow_unsaved else ""
     save_history = partial(
@@ -89,7 +93,7 @@ def _of_directory(directory: Path, *, dry_run: bool, output: Format) -> None:
     if dry_run:
         path = database_of(directory)
         size = path.stat().st_size
-        show({"path": str(path), "before": size}, output, lambda: f"{path} ({size_text(size)}) would be rewritten")
+        show({"path": str(path), "before": size}, output, lambda: f"{path} ({size_text(size)}) would be defragmented")
         return
     done = defragment_directory(directory, LocalDisk())
     text = f"{done.path}: {size_text(done.before)} before, {size_text(done.after)} after"
@@ -107,7 +111,7 @@ def _plan_text(planned: Round, *, compacts: bool) -> str:
         [turn.name, str(turn.endpoint), "leader" if turn.is_leader else "follower", size_text(turn.size), size_text(turn.in_use)]
         for turn in planned.turns
     ]  # fmt: skip
-    first = f"First all revisions before {planned.revision} are compacted.\n" if compacts else ""
+    first = f"All revisions before {planned.revision} will be compacted first.\n" if compacts else ""
     return first + columns(("MEMBER", "ENDPOINT", "ROLE", "SIZE", "IN USE"), rows)
 
 
@@ -116,5 +120,5 @@ def _text(done: list[Defragmented], disarmed: int) -> str:
         [member.name, member.endpoint, size_text(member.before), size_text(member.after), f"{member.seconds:.1f} s"]
         for member in done
     ]
-    last = f"\nalarms NOSPACE cleared: {disarmed}" if disarmed else ""
+    last = f"\nNOSPACE alarms cleared: {disarmed}" if disarmed else ""
     return columns(("MEMBER", "ENDPOINT", "BEFORE", "AFTER", "DOWNTIME"), rows) + last

@@ -18,24 +18,24 @@ from backstay.lab.demo import BACK_UP, DRILL, NAMESPACES, STORY, TO_TRY, SampleC
 from backstay.lab.shell import FOREIGN
 
 _OPENING = (
-    f"A sample cluster with {NAMESPACES} namespaces runs in a temporary directory. "
-    "The commands are real; kubectl and the API server are stand-ins."
+    f"A sample cluster with {NAMESPACES} namespaces is running in a temporary directory. The commands are real; "
+    "kubectl and the API server are simulated."
 )
-_WITHOUT_ETCD = "No etcd was found on the PATH. With one, the drill uses real etcd instead."
+_WITHOUT_ETCD = "The embedded server was used because etcd is not on your PATH."
 _ENDING = """
-The sample cluster and its backups are removed. Next:
-  backstay lab    ten broken clusters to repair yourself
-  backstay        the steps for a cluster of your own"""
+The sample cluster and its backups have been removed. Next steps:
+  backstay lab    practise repairing ten broken clusters
+  backstay        see how to set up your own cluster"""
 
 
 @own_command(examples="backstay demo\nbackstay demo --no-console")
-@click.option("--no-console", is_flag=True, help="End after the story, also in a terminal.")
+@click.option("--no-console", is_flag=True, help="Exit after the walkthrough instead of opening the console.")
 def command(call: Call, *, no_console: bool) -> int:
-    """Back up a sample cluster, delete a namespace, and bring it back. It needs no root, no network and no etcd.
+    """Back up a sample cluster, delete a namespace and restore it. The demo does not require root, network access or etcd.
 
-    The restore test uses the etcd on the PATH, or else the embedded server. In a terminal, the console then shows the deleted
-    namespace in your browser, until you press Ctrl-C. Everything is in a temporary directory, which the command removes. It
-    touches none of your clusters.
+    The drill (test restore) uses the etcd binary on the PATH, or the embedded server if there is none. When run interactively, the
+    demo then shows the deleted namespace in the web console until you press Ctrl-C. It runs entirely in a temporary directory,
+    which is removed afterwards, and does not touch your clusters.
     """
     is_text = call.output is Format.TABLE
     status: int = ExitStatus.OK
@@ -82,8 +82,8 @@ def _essence(line: str, output: str) -> str:
 
 def _open_console(call: Call, cluster: SampleCluster) -> int:
     """Run the console until the user ends it, and return its exit status."""
-    _say("\n  ".join([f"\nIn another terminal, go to {cluster.directory} and try:", *TO_TRY]))
-    _say("\nSee what was deleted, in your browser:")
+    _say("\n  ".join([f"\nIn another terminal, change to {cluster.directory} and try:", *TO_TRY]))
+    _say("\nView the deleted objects in your browser:")
     # The browser needs the user's display and home directory.
     desktop = {name: value for name, value in call.environment.items() if not name.startswith(FOREIGN)}
     words = [*command_of("backstay console"), "--page", cluster.page_of_deletion()]

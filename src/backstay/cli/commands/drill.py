@@ -46,7 +46,7 @@ from backstay.telemetry import Progress
 from backstay.text.plural import counted
 from backstay.text.values import span_text
 
-_STORED = "the result is stored in the repository, signed by this host"
+_STORED = "the result was signed by this host and stored in the repository"
 
 
 @own_command(
@@ -54,9 +54,9 @@ _STORED = "the result is stored in the repository, signed by this host"
     backstay drill backup.db
     backstay drill backup.db -o json | jq .passed
     backstay drill backup.db --etcd /opt/etcd-3.6/etcd --scratch /mnt/large
-    # a whole cluster of three, on this machine's loopback
+    # restore a three-member cluster on the loopback interface
     backstay drill backup.db --members 3
-    # the newest backup of a repository; the signed result is what `backstay status` shows
+    # test a repository's latest backup; `backstay status` shows the result
     backstay drill /mnt/backups --members 3 --identity operator.key
     """
 )
@@ -65,34 +65,34 @@ _STORED = "the result is stored in the repository, signed by this host"
     "--at",
     default="",
     metavar="BACKUP",
-    help="Which backup of a repository or folder, such as yesterday; default: the newest.",
+    help="The backup to test in a repository or directory, such as yesterday. Default: the latest.",
 )
-@click.option("--cluster", default="", metavar="NAME", help="Only backups of this cluster.")
+@click.option("--cluster", default="", metavar="NAME", help="Use only backups of this cluster.")
 @click.option(
     "--members",
     type=MEMBERS,
     default=1,
     show_default=True,
-    help="The number of etcd members to start; several members form a cluster.",
+    help="The number of etcd members to start; multiple members form a cluster.",
 )
 @click.option(
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program to start; by default that of this host: from its unit, image or process, or from PATH.",
+    help="The etcd binary to start. Default: the one used by this host's etcd unit, image or process, or found on the PATH.",
 )
 @click.option(
     "--scratch",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="The directory for temporary files, which must have room for the restored data.",
+    help="The directory for temporary files, which needs enough free space for the restored data.",
 )
-@switch_option("--skip-hash-check", help="Do not compare the SHA-256; needed for a bare `member/snap/db`.")
+@switch_option("--skip-hash-check", help="Skip the SHA-256 check; required for a raw `member/snap/db` file.")
 @click.option(
     "--user",
     default="",
     metavar="NAME[:PASSWORD]",
-    help="An etcd user with the role root; needed if the backup has authentication enabled.",
+    help="An etcd user with the root role; required if the backup has authentication enabled.",
 )
 @log_options
 @click.argument("file", cls=SourceArgument, metavar="[FILE|DIR|REPO[@BACKUP]|ID]")
@@ -111,14 +111,16 @@ def command(
     source_wal_dir: Path | None,
     access: Access,
 ) -> int:
-    """Restore a backup into a temporary directory, start a real etcd on it, and compare its data with that of the backup.
+    """Test a backup by restoring it to a temporary directory, starting a real etcd on it, and comparing etcd's data with the
+    backup.
 
-    With --members, the first member gets the data and the others join it, like after a real disaster, and all are compared. The
-    report names each failed check. If the backup is in a repository, the result is stored there, signed by this host.
+    With --members, the data is restored to the first member and the others join it, as in a real disaster recovery; all members are
+    then compared. The report lists every failed check. If the backup is in a repository, the result is signed by this host and
+    stored there.
 
-    The exit status is 0 when the data is equal, 3 when no etcd could be asked, and 4 when the data differs.
+    The exit status is 0 if the data matches, 3 if no etcd could be queried, and 4 if the data differs.
 
-    For a check that needs no etcd, use `backstay snapshot verify` on a file, or `backstay verify` on a repository.
+    To check a backup without etcd, use `backstay snapshot verify` for a file or `backstay verify` for a repository.
     """
     program = etcd_for_drills(etcd, access.environment)
     name, _, password = user.partition(":")
@@ -204,33 +206,33 @@ def _drill_repository(
     if reports:
         report = replace(reports[0], source=f"{location}@{chosen.id}")
     else:
-        failed = tuple(
-            ServerAnswer(finding.code, "nothing wrong", finding.evidence) for finding in verified.all_findings
-        )
+        failed = tuple(ServerAnswer(finding.code, "no errors", finding.evidence) for finding in verified.all_findings)
         seconds = round(clock.monotonic() - begun, 3)
         report = DrillReport(f"{location}@{chosen.id}", began, False, "listed", 0, 0, {}, "", (), seconds, failed, ())
-    note = f"the result is not stored in the repository: {unstored}" if unstored else _STORED
+    note = f"the result was not stored in the repository: {unstored}" if unstored else _STORED
     details = read_reports(access.state_directory, chosen.cluster).get(chosen.id)
     warnings = warnings_about(chosen.cluster, chosen.assessment, details)
-    return replace(report, notes=(*report.notes, note)), f"the backup of {moment(chosen.time)}", warnings
+    return replace(report, notes=(*report.notes, note)), f"the backup from {moment(chosen.time)}", warnings
 
 
 def as_text(report: DrillReport, what: str, *, in_full: bool) -> str:
     """The report about `what`, which ends with the verdict. `in_full` adds phases, comparisons, resources and the server."""
     what = report.source if in_full else what
     differing = ", ".join(comparison.what for comparison in report.comparisons if not comparison.agrees)
-    why = "its etcd was not asked for the data" if report.server else "no etcd was started"
+    why = "etcd was not queried for the data" if report.server else "etcd was not started"
     verdict = f"INCOMPLETE: {what} was restored and verified, but {why}"
     if report.passed is False:
-        verdict = f"FAILED: {what} differs from what was saved: {differing}"
+        verdict = f"FAILED: the data restored from {what} differs from what was saved: {differing}"
     elif report.level == DRILLED and report.encrypted_with:
-        verdict = f"passed: {what} has all data, encrypted with {' and '.join(report.encrypted_with)}"
+        verdict = f"passed: {what} contains all data, encrypted with {' and '.join(report.encrypted_with)}"
     elif report.level == DRILLED and report.members > 1:
-        verdict = f"passed: {what} was restored to a cluster of {report.members} members, and each has all data"
+        verdict = (
+            f"passed: {what} was restored to a {report.members}-member cluster, and every member returned all data"
+        )
     elif report.level == DRILLED:
         server = EMBEDDED_SERVER if report.server.startswith(EMBEDDED_SERVER) else "a real etcd"
-        verdict = f"passed: {server} started on {what} and has all data"
-    raised = " (a restore raises the revision of Kubernetes' data by 1,000,000,000)" if report.resources else ""
+        verdict = f"passed: {server} started from {what} and returned all data"
+    raised = " (restoring Kubernetes data bumps the revision by 1,000,000,000)" if report.resources else ""
     result = pairs(
         [
             ("Server", report.server or "none"),
@@ -242,12 +244,12 @@ def as_text(report: DrillReport, what: str, *, in_full: bool) -> str:
     )
     phases = columns(("PHASE", "SECONDS"), [(phase.name, f"{phase.seconds:.2f}") for phase in report.phases])
     compared = columns(
-        ("COMPARED", "PREDICTED", "ANSWERED", ""),
+        ("CHECK", "EXPECTED", "ACTUAL", ""),
         [
             (
                 comparison.what,
                 comparison.predicted,
-                comparison.answered or "not asked",
+                comparison.answered or "not queried",
                 "" if comparison.agrees else "DIFFERS",
             )
             for comparison in report.comparisons

@@ -33,18 +33,18 @@ class NewKey:
     examples="""
     backstay encryption new-key /etc/backstay/store.keys
     backstay serve --data-dir /var/lib/backstay --encryption-config /etc/backstay/store.keys
-    # change the key of a running store
+    # rotate the key of a running server
     backstay encryption new-key /etc/backstay/store.keys && sudo systemctl reload backstay
     """,
     changes=True,
 )
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
 def new_key(call: Call, *, file: Path) -> None:
-    """Make a key for `backstay serve --encryption-config FILE`, and write it into FILE.
+    """Generate an encryption key for `backstay serve --encryption-config FILE` and write it to FILE.
 
-    If FILE exists, the new key becomes the first key in it. The older keys stay in FILE: the server needs them until its log says
-    that you may remove them. FILE keeps its owner and mode, and a link stays a link. Only the owner can read a new FILE. Keep a
-    copy of it, but not beside the backups.
+    If FILE exists, the new key is added as its first key. The older keys are kept, because the server needs them until its log
+    reports that they can be removed. The owner and mode of an existing FILE are preserved, as are symbolic links; a new FILE is
+    readable only by its owner. Keep a copy of FILE, but store it separately from the backups.
     """
     older = read_text(file) if file_status.exists(file) else ""
     if not older:
@@ -67,9 +67,9 @@ def _replace(file: Path, content: bytes) -> None:
     with durable_file(LocalDisk(), file, mode=_MODE, replaces=True) as new:
         if not new.keeps_access:
             raise errors.TargetUnwritable(
-                f"the owner and group of `{file}` cannot be kept, so no key was added",
+                f"no key was added, because the owner and group of `{file}` cannot be preserved",
                 where=str(file),
-                why="the server might not be able to read the file any more",
+                why="the server might no longer be able to read the file",
                 next_step="run the command as root",
             )
         new.write([content])
@@ -77,13 +77,13 @@ def _replace(file: Path, content: bytes) -> None:
 
 def _text(result: NewKey) -> str:
     if not result.written:
-        return f"would write a new key into {result.file}\nNothing was changed."
-    lines = [f"wrote the key {result.key} into {result.file}"]
+        return f"would write a new key to {result.file}\nNo changes were made."
+    lines = [f"wrote key {result.key} to {result.file}"]
     if result.older_keys:
-        lines.append(f"older keys that stay in the file: {', '.join(result.older_keys)}")
-        lines.append("next: reload the server (SIGHUP); it then encrypts all values with the new key")
+        lines.append(f"older keys kept in the file: {', '.join(result.older_keys)}")
+        lines.append("next: reload the server (SIGHUP) to re-encrypt all values with the new key")
     else:
         lines.append(f"next: {suggest(OWN, 'backstay serve --encryption-config {}', result.file)}")
     return "\n".join(
-        [*lines, "Without this file, nobody can read the values: keep a copy, but not beside the backups."]
+        [*lines, "The values cannot be decrypted without this file. Keep a copy, stored separately from the backups."]
     )

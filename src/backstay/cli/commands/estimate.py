@@ -34,7 +34,7 @@ LIST_PRICE = 0.023
 @click.option("--every", default="15m", show_default=True, metavar="TIME", help="The time between the two snapshots.")
 @click.option("--keep", default="90d", show_default=True, metavar="TIME", help="How long backups are kept.")
 @click.option("--price", type=click.FloatRange(min=0), default=LIST_PRICE, show_default=True, metavar="USD",
-              help="The price of storing one GB (10^9 bytes) for a month.")  # fmt: skip
+              help="The monthly storage price per GB (10^9 bytes).")  # fmt: skip
 @click.option(
     "--scratch",
     type=click.Path(path_type=Path, file_okay=False),
@@ -56,10 +56,10 @@ def command(
     scratch: Path | None,
     unpacking: Unpacking,
 ) -> None:
-    """Estimate the size and cost of a cluster's backups from two snapshots. The option --every gives the time between them.
+    """Estimate the size and cost of a cluster's backups from two snapshots. Use --every to specify the time between the snapshots.
 
-    The command backs up both into a temporary repository, and measures the size of each backup. It computes the total with a
-    formula, which it prints. It also estimates the total for each built-in backup policy (tier).
+    The command backs up both snapshots to a temporary repository and measures the size of each backup. It then extrapolates the
+    total and prints the formula it used. It also estimates the total for each built-in backup policy (tier).
     """
     apart, kept = _period("--every", every), _period("--keep", keep)
     environment = call.environment
@@ -91,10 +91,10 @@ class Schedule:
             self.estimate: Estimate = estimate(self.interval, every, keep)
         except ValueError as problem:
             raise errors.Usage(
-                "the time to keep backups is too short",
+                "the retention period is too short",
                 where="--keep",
                 why=str(problem),
-                next_step="give a longer time with --keep",
+                next_step="specify a longer period with --keep",
             ) from problem
         self.seconds = estimated_seconds(self.estimate.longest_chain, self.interval.base, measured.second_size)
 
@@ -104,7 +104,7 @@ def _period(where: str, text: str) -> timedelta:
         return Period.parse(text).length
     except ValueError as problem:
         raise errors.Usage(
-            f"{text!r} is not a length of time such as 15m or 90d", where=where, why=str(problem)
+            f"{text!r} is not a valid duration, such as 15m or 90d", where=where, why=str(problem)
         ) from problem
 
 
@@ -145,14 +145,14 @@ def _text(measured: Measured, schedules: list[Schedule], price: float) -> str:
     on_base = points_on_one_base(interval, asked.every)
     made = pairs(
         [
-            ("Between the two", f"{measured.revisions} revisions: {interval.updated} keys changed, {interval.created} created, "
+            ("Changes", f"{measured.revisions} revisions: {interval.updated} keys changed, {interval.created} created, "
                                 f"{interval.deleted} deleted"),
             ("Base", size_text(interval.base)),
             ("Each backup", f"{size_text(interval.each)}: state S {size_text(interval.state)}, "
                            f"history H {size_text(interval.history)}, other entries X {size_text(interval.entries)}, "
                            f"manifest {size_text(interval.manifest)}"),
-            ("Plain copy", size_text(measured.second_size)),
-            ("Plain copies", f"{size_text(asked.estimate.points * measured.second_size)} for as many backups"),
+            ("Full snapshot", size_text(measured.second_size)),
+            ("Full snapshots", f"{size_text(asked.estimate.points * measured.second_size)} for the same number of backups"),
         ]
     )  # fmt: skip
     rows = [
@@ -171,10 +171,10 @@ def _text(measured: Measured, schedules: list[Schedule], price: float) -> str:
     header = ("SCHEDULE", "EVERY", "KEPT", "BACKUPS", "BYTES", "THINNED", "RESTORE MIN", "USD/MONTH")
     aligns = (Align.LEFT, *(Align.RIGHT,) * (len(header) - 1))
     formula = (
-        f"BYTES = B * base + (BACKUPS - B) * S + BACKUPS * (H + X + manifest), with B = BACKUPS / {on_base} bases\n"
-        f"THINNED: of the backups older than {ALL_KEPT.days} days, one a day remains. One S then replaces all S of its "
-        "day, and a key that changed several times counts once.\n"
-        f"USD/MONTH is of BYTES at {price:g} for 10^9 bytes; requests and transfer are not included."
+        f"BYTES = B * base + (BACKUPS - B) * S + BACKUPS * (H + X + manifest), where B = BACKUPS / {on_base} is the "
+        f"number of full (base) backups\nTHINNED assumes that only one backup per day is kept after {ALL_KEPT.days} "
+        "days. A single S then replaces all S for that day, and a key that changed several times is counted once.\n"
+        f"USD/MONTH is the cost of BYTES at {price:g} per 10^9 bytes, excluding request and transfer fees."
     )
     return f"{made}\n\n{columns(header, rows, aligns=aligns)}\n\n{formula}"
 

@@ -51,7 +51,7 @@ class ValueForm(Enum):
     "--rev",
     type=click.IntRange(min=0),
     default=0,
-    help="Read the keys as they were at this revision; 0 is the newest.",
+    help="Read the keys as of this revision; 0 means the latest.",
 )
 @click.option(
     "--as",
@@ -59,16 +59,18 @@ class ValueForm(Enum):
     type=click.Choice([form.value for form in ValueForm]),
     default=ValueForm.TEXT.value,
     show_default=True,
-    help="How to print the value; `raw` prints its bytes and nothing else.",
+    help="How to print the value; `raw` prints only its bytes.",
 )
-@click.option("--history", is_flag=True, help="Show every stored version, the oldest first, also of a deleted key.")
-@click.option("--show-secrets", is_flag=True, help="Show the values of Secrets too.")
+@click.option(
+    "--history", is_flag=True, help="Show every stored version, oldest first, even if the key has been deleted."
+)
+@click.option("--show-secrets", is_flag=True, help="Also show the values of Secrets.")
 @click.option(
     "--encryption-config",
     type=click.Path(path_type=Path, dir_okay=False),
     multiple=True,
     metavar="FILE",
-    help="The key file with which `backstay serve` encrypted the value; may be repeated.",
+    help="The key file that `backstay serve` used to encrypt the value; may be repeated.",
 )
 @click.argument("source")
 @click.argument("wanted", metavar="KEY")
@@ -84,22 +86,21 @@ def get(
     encryption_config: tuple[Path, ...],
     sources: Sources,
 ) -> None:
-    """Show KEY of SOURCE: a snapshot file, a data directory, `live`, or a backup of a repository.
+    """Show KEY and its value from SOURCE, which can be a snapshot file, a data directory, `live` or a backup in a repository.
 
-    KEY is the whole key; write bytes that are not text as `\\xNN`. The value of a Secret is hidden unless you add
-    --show-secrets.
+    KEY must be the complete key; write non-printable bytes as `\\xNN`. Secret values are hidden unless you specify --show-secrets.
 
-    To see a Kubernetes object decoded, use `backstay kube get`. Without SOURCE, the command runs as `backstay ctl get`.
+    To decode a Kubernetes object, use `backstay kube get`. Without SOURCE, this command is the same as `backstay ctl get`.
     """
     key, at = key_bytes(wanted), Revision(revision)
     if not key:
         raise errors.Usage(
-            "the argument KEY is empty", next_step=advice("specify a key; `backstay keys SOURCE` lists all keys")
+            "the KEY argument is empty", next_step=advice("specify a key; `backstay keys SOURCE` lists all keys")
         )
     if history and form == ValueForm.RAW.value:
         raise errors.Usage(
-            "--as raw prints one value, and --history prints several",
-            next_step="remove --history, and choose the version with --revision",
+            "--as raw cannot be combined with --history, because it prints only a single value",
+            next_step="remove --history and select the version with --revision",
         )
     with sources.open(source, call.reporting, revision=revision) as opened:
         with call.reporting.waiting("reading"):
@@ -122,7 +123,7 @@ def _print(call: Call, item: KeyValue, form: ValueForm, *, is_redacted: bool) ->
     if form is ValueForm.RAW:
         if is_redacted:
             raise errors.Usage(
-                f"{key_text(item.key)} is a Secret, whose value is hidden",
+                f"{key_text(item.key)} is a Secret, so its value is hidden",
                 next_step="add --show-secrets to print the value",
             )
         if sys.stdout.isatty():
@@ -139,7 +140,10 @@ def _print(call: Call, item: KeyValue, form: ValueForm, *, is_redacted: bool) ->
         "size": len(item.value),
     }
     if is_redacted:
-        call.show({**facts, "redacted": True}, lambda: f"{_facts(facts)}\n\n(a Secret: --show-secrets shows it)")
+        call.show(
+            {**facts, "redacted": True},
+            lambda: f"{_facts(facts)}\n\n(Secret value hidden; use --show-secrets to show it)",
+        )
         if call.output is not Format.TABLE:
             call.reporting.note(HIDDEN_NOTE)
         return
@@ -160,7 +164,11 @@ def _print_history(call: Call, past: Sequence[Record], form: ValueForm, *, show_
 
     def text(fields: dict[str, Plain]) -> str:
         what = f"version {fields['version']}" if fields["version"] else "deleted"
-        value = "(a Secret: --show-secrets shows it)" if "redacted" in fields else str(fields.get(form.value, ""))
+        value = (
+            "(Secret value hidden; use --show-secrets to show it)"
+            if "redacted" in fields
+            else str(fields.get(form.value, ""))
+        )
         return f"revision {fields['revision']}  {what}\n{value}".rstrip()
 
     call.show(rows, lambda: "\n\n".join(map(text, rows)))

@@ -25,7 +25,7 @@ _RELEASE = re.compile(r"3\.\d+(?:\.\d+)?")
 
 def _release(ctx: click.Context, param: click.Parameter, value: str) -> str:
     if not _RELEASE.fullmatch(value):
-        raise click.BadParameter(f"{value!r} is not a release such as 3.5 or 3.4.23", ctx, param)
+        raise click.BadParameter(f"{value!r} is not a valid etcd version, such as 3.5 or 3.4.23", ctx, param)
     return value
 
 
@@ -35,21 +35,21 @@ def _release(ctx: click.Context, param: click.Parameter, value: str) -> str:
     examples="""
     backstay hashkv backup.db
     backstay hashkv backup.db --rev 4711 -w json
-    # the answer of a 3.5.1 server, which uses another rule
+    # match etcd 3.5.1, which computes the hash differently
     backstay hashkv backup.db --as 3.5.1
     backstay hashkv /var/lib/etcd
     """,
 )
 @etcd_output_option()
 @reporting_options
-@click.option("--rev", "revision", type=int, default=0, help="The revision to hash. Default: the newest.")
+@click.option("--rev", "revision", type=int, default=0, help="The revision to hash. Default: the latest.")
 @click.option(
     "--as",
     "release",
     default=DEFAULT_RELEASE,
     callback=_release,
     metavar="RELEASE",
-    help=f"Compute the hash as this release of etcd does. Default: {DEFAULT_RELEASE}.",
+    help=f"Compute the hash the way this etcd version does. Default: {DEFAULT_RELEASE}.",
 )
 @unpacking_options
 @click.argument("file", type=click.Path(readable=False), metavar="FILE")
@@ -57,10 +57,10 @@ def _release(ctx: click.Context, param: click.Parameter, value: str) -> str:
 def hashkv(
     *, file: Path, revision: int, release: str, unpacking: Unpacking, output: EtcdFormat, reporting: Reporting
 ) -> None:
-    """Print HashKV of the snapshot, database or data directory FILE at a revision.
+    """Print the HashKV checksum of FILE (a snapshot, database or data directory) at a revision.
 
-    Members of a cluster compare their keys with HashKV. Compare two hashes only at the same revision and the same compact
-    revision. FILE does not change.
+    etcd members use HashKV to check that their data is consistent. Two hashes are comparable only if they have the same revision
+    and the same compact revision. FILE is not modified.
     """
     with open_store(file, refuse_in_use=False, unpacking=unpacking) as store:
         tell_what_opening_found(store, reporting)

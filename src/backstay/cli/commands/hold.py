@@ -65,8 +65,8 @@ def _state_text(hold: Hold, now: datetime) -> str:
     if hold.release is not None:
         return f"released {time_plain(hold.release.time)}"
     if hold.until is None:
-        return "until it is released"
-    return f"{'until' if hold.is_active(now) else 'ended'} {time_plain(hold.until)}"
+        return "until released"
+    return f"{'until' if hold.is_active(now) else 'expired'} {time_plain(hold.until)}"
 
 
 def _parse_until(text: str, now: datetime) -> datetime:
@@ -74,9 +74,9 @@ def _parse_until(text: str, now: datetime) -> datetime:
     time = given_time(text, "--until", is_end=True)
     if time <= now:
         raise errors.Usage(
-            f"the protection cannot end at `{text}`, which is in the past",
+            f"the hold cannot expire at `{text}`, because that time is in the past",
             where="--until",
-            why=f"the time is now {time_plain(now)}",
+            why=f"the current time is {time_plain(now)}",
         )
     return time
 
@@ -95,29 +95,29 @@ def _parse_until(text: str, now: datetime) -> datetime:
     "--reason",
     required=True,
     metavar="TEXT",
-    help="Why the backup is protected; everybody who can read the storage can read this text.",
+    help="The reason for the hold, which is visible to anyone with read access to the storage.",
 )
 @click.option(
     "--until",
     default="",
     metavar="TIME",
-    help="When the protection ends. Without this option, only `backstay hold remove` ends it.",
+    help="When the hold expires. By default, it lasts until you run `backstay hold remove`.",
 )
 @copies_argument(most_following=1)
 @click.argument("backup", required=False, metavar="[BACKUP]")
 def add(call: RepositoryCall, *, backup: str | None, at: str, cluster: str, reason: str, until: str) -> int:
-    """Protect one backup from deletion in every copy, or only in REPO, until a date or until `backstay hold remove`. No rule
-    of retention deletes it. BACKUP is the same as --at.
+    """Place a hold on a backup to protect it from deletion in every repository, or only in REPO. The hold overrides all retention
+    rules and lasts until a given date or until you run `backstay hold remove`. BACKUP is equivalent to --at.
 
-    If backstay.toml says `lock = true`, the storage locks the backup and the hold too. The exit status is 3 if that fails, or if a
-    copy could not be changed.
+    If backstay.toml sets `lock = true`, the backup and the hold are also locked in the storage backend. The exit status is 3 if
+    locking fails or if a repository could not be updated.
     """
     now = call.now()
     end = _parse_until(until, now) if until else None
     if not reason.strip() or len(reason) > LONGEST_REASON:
-        raise errors.Usage(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
+        raise errors.Usage(f"--reason must be 1 to {LONGEST_REASON} characters long")
     if backup is not None and at != LATEST:
-        raise errors.Usage(f"you named two backups: `{backup}`, and `{at}` with --at")
+        raise errors.Usage(f"two different backups were specified: `{backup}` as an argument and `{at}` with --at")
     copies = call.all_copies(cluster)
     chosen = copies.choose(at if backup is None else backup)
     holds = {copy.place: Hold("", now, reason, end, (copy.id,)) for copy in chosen.copies}
@@ -135,10 +135,10 @@ def add(call: RepositoryCall, *, backup: str | None, at: str, cluster: str, reas
         call.reporting.warn(finding.sentence, code=finding.code)
     limit = options("--until", [time_plain(end)] if end else [])
     again = suggest(OWN, "backstay hold add {} --reason {}{}", chosen.first.id, reason, limit)
-    status = warn_of_failures(copies, call.reporting, "did not get the hold", again=again)
+    status = warn_of_failures(copies, call.reporting, "was not updated with the hold", again=again)
     marked = in_state((one for one in copies.backups if one.has_id(chosen.first.id)), State.MARKED)
     for place in (place for one in marked for place in one.places):
-        call.reporting.warn(f"{place} did not get the hold, because its copy of this backup is marked for deletion")
+        call.reporting.warn(f"the hold was not added in {place}, because the backup is marked for deletion there")
     return ExitStatus.WARNINGS if unlocked or marked else status
 
 
@@ -148,12 +148,12 @@ def add(call: RepositoryCall, *, backup: str | None, at: str, cluster: str, reas
     backstay hold list /mnt/backups --ended -o json
     """
 )
-@switch_option("--ended", default=False, help="Also list ended protections.")
+@switch_option("--ended", default=False, help="Also list expired and removed holds.")
 @copies_argument()
 def list_holds(call: RepositoryCall, *, ended: bool) -> None:
-    """List the protected backups in all copies, or only in REPO, oldest protection first.
+    """List the holds that protect backups from deletion in every repository, or only in REPO, oldest first.
 
-    JSON and YAML have the holds of the first repository.
+    JSON and YAML output includes only the holds in the first repository.
     """
     now = call.now()
     copies = call.all_copies()
@@ -161,8 +161,8 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
 
     def table() -> str:
         if not holds:
-            return "No backup is protected."
-        header = ("HOLD", "BACKUP", "STATE", "BY", *(() if call.location else ("COPIES",)), "REASON")
+            return "No backups have a hold."
+        header = ("HOLD", "BACKUP", "STATE", "BY", *(() if call.location else ("REPOSITORIES",)), "REASON")
         return columns(header, [row(one.first, one.places) for one in holds], optional=("BY",))
 
     def row(hold: Hold, places: Sequence[str]) -> tuple[str, ...]:
@@ -199,30 +199,35 @@ def _read_holds(
     "--reason",
     required=True,
     metavar="TEXT",
-    help="Why the protection ends; everybody who can read the storage can read this text.",
+    help="The reason for removing the hold, which is visible to anyone with read access to the storage.",
 )
 @cluster_option
 @click.option(
-    "--at", default="", metavar="TIME", help="Without HOLD: of several losses, the one after the backup of this time."
+    "--at",
+    default="",
+    metavar="TIME",
+    help="If HOLD is omitted and there are several data losses, acknowledge the one that followed the backup "
+    "taken at this time.",
 )
 @copies_argument(most_following=1, default="")
 @click.argument("hold", required=False, metavar="[HOLD]")
 def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str, at: str) -> int:
-    """Accept the loss that `backstay status` shows, or end one protection. The repository records who did it.
+    """Remove a hold, or acknowledge the data loss reported by `backstay status`. The repository records who did so.
 
-    Without HOLD, the backup before that loss may expire in all repositories of its cluster. Holds that a person has made stay.
-    The exit status is 3 if a repository could not be changed.
+    Without HOLD, the command acknowledges the data loss, which allows the last backup before the loss to expire in all of the
+    cluster's repositories. Holds that were added manually are kept. The exit status is 3 if a repository could not be updated.
 
-    HOLD is an id from `backstay hold list`. Without REPO, it ends in every copy, and the id or the tag of its backup works too.
-    HOLD can also be the id of a backup that stays because no later backup was compared with it; `backstay list` names these.
-    Even if the backup has expired, `retention sweep` keeps it for one more day by default.
+    HOLD is an ID from `backstay hold list`. Without REPO, the hold is removed from every repository, and you can also specify it by
+    the ID or tag of its backup. HOLD can also be the ID of a backup that is being kept because no later backup has been compared
+    with it; `backstay list` points these out. Even after the backup has expired, `retention sweep` keeps it for one more day by
+    default.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
-        raise errors.Usage(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
+        raise errors.Usage(f"--reason must be 1 to {LONGEST_REASON} characters long")
     if hold is None:
         return _accept_loss(call, cluster, given_time(at, "--at") if at else None, reason)
     if at or cluster:
-        raise errors.Usage("--at and --cluster choose a loss, so they cannot be combined with HOLD")
+        raise errors.Usage("--at and --cluster select a data loss to acknowledge, so they cannot be combined with HOLD")
     return _remove_named(call, hold, reason)
 
 
@@ -244,7 +249,7 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
         raise failures[event.places[0]]
     if note:
         remember_on_host(access, status.cluster, note)
-    word, sentence = "Would accept" if call.dry_run else "Accepted", event.sentence(status.now)
+    word, sentence = "Would acknowledge" if call.dry_run else "Acknowledged", event.sentence(status.now)
     call.show(
         {
             "cluster": status.cluster,
@@ -253,10 +258,14 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
             "reason": reason,
             "changed": not call.dry_run,
         },
-        lambda: wrapped_lines(f"{word}: {sentence}.\nIn {' and '.join(done)}, this no longer protects a backup."),
+        lambda: wrapped_lines(
+            f"{word}: {sentence}.\nThis data loss no longer protects a backup from deletion in {' and '.join(done)}."
+        ),
     )
     for name, failure in failures.items():
-        call.reporting.warn(f"{name} was not changed; its next backup tries again: {failure}", code=failure.kind.code)
+        call.reporting.warn(
+            f"{name} was not updated; this will be retried with its next backup: {failure}", code=failure.kind.code
+        )
     return ExitStatus.WARNINGS if failures else ExitStatus.OK
 
 
@@ -287,18 +296,18 @@ def _remove_named(call: RepositoryCall, word: str, reason: str) -> int:
         _release_backup(call, copies, released[0], reason)
     else:
         unknown = errors.Usage(
-            f"no backup is protected by a hold with the id `{word}`",
+            f"no backup is protected by a hold with the ID `{word}`",
             where=call.location,
-            why="there is no hold and no backup with this id",
+            why="there is no hold or backup with this ID",
             next_step=advice(
-                "list the ids with `backstay hold list REPO`"
+                "list the IDs with `backstay hold list REPO`"
                 if call.location
-                else "list the ids with `backstay hold list`"
+                else "list the IDs with `backstay hold list`"
             ),
         )
         raise next(iter(copies.failures.values()), unknown)
     again = suggest(OWN, "backstay hold remove {} --reason {}", word, reason)
-    return warn_of_failures(copies, call.reporting, "may still protect the backup", again=again)
+    return warn_of_failures(copies, call.reporting, "may still have the hold", again=again)
 
 
 def _holds_of(backups: Sequence[Backup], holds: Sequence[SharedHold], word: str) -> list[SharedHold]:
@@ -307,9 +316,9 @@ def _holds_of(backups: Sequence[Backup], holds: Sequence[SharedHold], word: str)
     found = [hold for hold in by_hand if any(map(hold.protects, backups))]
     if len({(hold.first.points, hold.first.reason) for hold in found}) > 1:
         raise errors.Usage(
-            f"`{word}` fits {len(found)} holds",
+            f"`{word}` matches {len(found)} holds",
             why="; ".join(f"{hold.first.id}: {escaped(hold.first.reason)}" for hold in found),
-            next_step="write the id of the hold",
+            next_step="specify the ID of the hold",
         )
     return found
 
@@ -329,15 +338,15 @@ def _end_holds(
     def fate(backup: Backup) -> str:
         if any(hold.protects(backup) and not any(map(hold.ends_with, ending)) for hold in active):
             return "still has another hold"
-        return "could then expire" if call.dry_run else "may expire now"
+        return "would be allowed to expire" if call.dry_run else "can now expire"
 
     ended = copies.run(release, (name for hold in ending for name in hold.places))
     freed = [backup for backup in in_state(backups, State.KEPT) if any(hold.protects(backup) for hold in ending)]
-    lines = [f"The backup of {moment(backup.first.time)} {fate(backup)}." for backup in freed]
+    lines = [f"The backup from {moment(backup.first.time)} {fate(backup)}." for backup in freed]
     first = next(iter(ended.values()))[0]
     call.show(
         {**_hold_plain(first, call.now()), "repositories": [*ended], "changed": not call.dry_run},
-        lambda: "\n".join(lines) or "The hold has ended.",
+        lambda: "\n".join(lines) or "The hold has been removed.",
     )
 
 
@@ -350,10 +359,10 @@ def _release_backup(call: RepositoryCall, copies: AllCopies, backup: Backup, rea
     if not call.dry_run:
         copies.run_on(waiting, lambda place, own: place.release_backup(own[0], reason))
     first = backup.first
-    fate = "could then expire" if call.dry_run else "may expire now"
+    fate = "would be allowed to expire" if call.dry_run else "can now expire"
     call.show(
         {"id": first.id, "points": [first.id], "reason": reason, "active": False, "changed": not call.dry_run},
-        lambda: f"The backup of {moment(first.time)} {fate}.",
+        lambda: f"The backup from {moment(first.time)} {fate}.",
     )
 
 
@@ -361,17 +370,19 @@ def _why_not_released(place: Place, copy: BackupCopy, now: datetime) -> errors.B
     holds = [hold for hold in place.holds() if hold.is_active(now) and copy.id in hold.points]
     kept = [one.id for one in place.copies() if one.cluster == copy.cluster and one.state is State.KEPT]
     next_step = advice(
-        "`backstay hold list {}` shows the holds, and `backstay list {}` the backups that need a release",
+        "run `backstay hold list {}` to see the holds, or `backstay list {}` to see which backups need to be released",
         place.name,
         place.name,
     )
     if holds:
-        why = f"it has the hold {holds[0].id}: {escaped(holds[0].reason)}"
-        next_step = advice("to end that hold, run `backstay hold remove {} {} --reason TEXT`", place.name, holds[0].id)
+        why = f"it is protected by hold {holds[0].id}: {escaped(holds[0].reason)}"
+        next_step = advice(
+            "to remove that hold, run `backstay hold remove {} {} --reason TEXT`", place.name, holds[0].id
+        )
     elif copy.id not in place.uncompared():
-        why = "only the rules of retention keep it"
+        why = "it is kept only by the retention policy"
     elif copy.id in kept[-1:]:
-        why = "it is the newest backup, and the next one will be compared with it"
+        why = "it is the latest backup, and the next backup will be compared with it"
     else:
         return None
     return errors.Usage(f"`{copy.id}` cannot be released", where=place.name, why=why, next_step=next_step)

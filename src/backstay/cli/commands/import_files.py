@@ -53,26 +53,26 @@ _MOST_NAMED = 5
     "--cluster",
     default=None,
     metavar="NAME",
-    help="The name of the cluster that these backups come from; default: `etcd`. If REPO is a name from backstay.toml, the "
-    "default comes from that file.",
+    help="The name of the cluster that these backups belong to. Default: taken from backstay.toml if REPO is defined "
+    "there, otherwise `etcd`.",
 )
 @click.option(
     "--zone",
     default="",
     metavar="ZONE",
-    help="The time zone of dates in file names; ignored for names that contain a time zone. Default: UTC, but the option is "
-    "required if modification times show that the names are in local time.",
+    help="The time zone of the dates in file names, unless a name includes one. Default: UTC; required if the files' "
+    "modification times show that the names use local time.",
 )
 @click.option(
     "--date-order",
     type=click.Choice([order.value for order in DateOrder]),
-    help="What the first number means in a file name such as 03-04-24.",
+    help="How to interpret the first number of an ambiguous date in a file name, such as 03-04-24.",
 )
 @click.option(
     "--scratch",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="The directory for temporary unpacked files.",
+    help="The directory for temporarily extracted files.",
 )
 @click.argument("sources", metavar="DIR|FILE...", nargs=-1, type=click.Path())
 @click.argument("repository", metavar="REPO")
@@ -85,21 +85,21 @@ def command(
     date_order: str | None,
     scratch: Path | None,
 ) -> int:
-    """Import the backup files in DIR into REPO, oldest first, each with the time at which it was made.
+    """Import the backup files in DIR into REPO, oldest first, preserving the time at which each backup was taken.
 
-    DIR may be the address of a folder in a bucket. Folders in DIR are searched too. Times come from the names of files and
-    folders, else from the file itself. Files may be packed by gzip, zstd, xz, bzip2, zip or tar, and encrypted by age
-    (--identity) or gpg. Each file is verified, also with --dry-run. A damaged one is reported and left out, and the exit status is
-    3. It is also 3 if none of the files in DIR is a backup, or if they are of several clusters; all good files are imported
-    nevertheless. Files that were imported before are skipped, so you can repeat the command.
+    DIR can also be the URL of a directory in a bucket, and is searched recursively. Timestamps are taken from file and directory
+    names, or otherwise from the file itself. Files can be compressed or packed with gzip, zstd, xz, bzip2, zip or tar, and
+    encrypted with age (--identity) or gpg. Every file is verified, even with --dry-run. Corrupt files are reported and skipped, and
+    the exit status is then 3. It is also 3 if DIR does not contain any backups or if the files belong to several clusters; all
+    valid files are still imported. Previously imported files are skipped, so it is safe to rerun the command.
 
-    To look at the files without a repository, use `backstay list DIR`.
+    To inspect the files without a repository, use `backstay list DIR`.
     """
     if not sources:
         raise errors.Usage(
-            "`import` needs the files first, and then the repository",
-            next_step="add what is missing; without a repository, "
-            f"`{suggest(OWN, 'backstay verify {}', call.location)}` says which files of a folder are good",
+            "`import` requires the files to import, followed by the repository",
+            next_step="add the missing argument; to check which files in a directory are valid without importing "
+            f"them, run `{suggest(OWN, 'backstay verify {}', call.location)}`",
         )
     clock, progress = call.clock, call.reporting.watch()
     options = ImportOptions(
@@ -140,8 +140,9 @@ def command(
     _say_what_expires(report, options.cluster, call)
     for sentence in foreign_files(report.clusters):
         call.reporting.warn(
-            f"{sentence}, but all {'would be' if call.dry_run else 'are now'} backups of `{options.cluster}`; to keep clusters "
-            "apart, import the files of each with its own --cluster"
+            f"{sentence}, but all of them {'would be' if call.dry_run else 'were'} imported as backups of "
+            f"`{options.cluster}`; to keep the clusters separate, import each cluster's files with a different "
+            "--cluster"
         )
     is_whole = report.files and not report.count(Fate.REFUSED) and len(report.clusters) <= 1
     return ExitStatus.OK if is_whole or not (report.files or report.beside) else ExitStatus.WARNINGS
@@ -165,7 +166,7 @@ def _say_what_else_is_there(report: ImportReport, reporting: Reporting) -> None:
         )
         more = f" and {len(others) - _MOST_NAMED} more" if len(others) > _MOST_NAMED else ""
         reporting.note(
-            printable(f"these files were not imported, because they are not backups: {named}{more}"), count=len(others)
+            printable(f"these files were skipped because they are not backups: {named}{more}"), count=len(others)
         )
 
 
@@ -178,8 +179,8 @@ def _say_what_expires(report: ImportReport, cluster: str, call: RepositoryCall) 
     points = (Point("", number, cluster, time) for number, time in enumerate((*times, *week)))
     if expired := sum(point.sequence < len(times) for point in decide(points, week[-1], configured.policy).drop):
         call.reporting.note(
-            f"within a week, retention will delete about {expired} of these {len(times)} backups, by {configured.policy_source}. "
-            "If you need them, keep the files, or raise `keep` there"
+            f"the retention policy in {configured.policy_source} will delete about {expired} of these {len(times)} "
+            "backups within a week. If you need them, keep the original files or increase `keep` in that policy"
         )
 
 
@@ -189,7 +190,7 @@ def zone_of(name: str) -> tzinfo:
         return read_zone(name)
     except ValueError as problem:
         raise errors.Usage(
-            f"`{name}` is not a time zone", where="--zone", next_step="write a time zone such as Europe/Berlin"
+            f"`{name}` is not a valid time zone", where="--zone", next_step="specify a time zone such as Europe/Berlin"
         ) from problem
 
 
@@ -215,7 +216,7 @@ def _plain(report: ImportReport) -> list[Plain]:
 
 def _text(report: ImportReport) -> str:
     if not report.files:
-        return "No backup was found."
+        return "No backups were found."
     rows = [
         (
             _name(file),

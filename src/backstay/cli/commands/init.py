@@ -34,17 +34,18 @@ recipient_option = click.option(
     "--recipient",
     multiple=True,
     metavar="[LABEL=]AGE1...",
-    help="A public key whose owner can read the backups: age1..., vault:https://HOST/MOUNT/KEY or aws-kms:ARN; may be repeated.",
+    help="A public key to encrypt the backups to: age1..., vault:https://HOST/MOUNT/KEY or aws-kms:ARN; may be repeated.",
 )
 set_up_kit_option = click.option(
     "--root-key",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The recovery kit of the other repositories in backstay.toml, so that the new one needs no kit of its own.",
+    help="The recovery kit of the other repositories in backstay.toml, so that the new repository can share it.",
 )
 single_writer_option = switch_option(
     "--single-writer",
-    help="Confirm that only one host will ever write; needed if the storage cannot protect files against overwriting.",
+    help="Confirm that only one host will ever write to the repository; required if the storage backend cannot "
+    "prevent files from being overwritten.",
 )
 
 
@@ -63,19 +64,19 @@ single_writer_option = switch_option(
     "--offline-recipient",
     multiple=True,
     metavar="[LABEL=]AGE1...",
-    help="A public key for emergencies, whose private key you keep offline. By default, backstay creates one.",
+    help="An emergency public key whose private key you keep offline. By default, backstay generates one.",
 )
 @click.option(
     "--new-identity",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="Create a key pair that can read the backups, and write the private key to FILE.",
+    help="Generate a key pair that can decrypt the backups, and write the private key to FILE.",
 )
 @click.option(
     "--recovery-kit",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="Write the secret keys for emergencies to FILE instead of printing them.",
+    help="Write the recovery kit (the emergency private keys) to FILE instead of printing it.",
 )
 @set_up_kit_option
 @click.option(
@@ -83,7 +84,8 @@ single_writer_option = switch_option(
 )
 @switch_option(
     "--plaintext",
-    help="Do not encrypt. Anyone who can read the storage can read the backups, which may contain Secrets in plain text.",
+    help="Disable encryption. Anyone with read access to the storage can then read the backups, which may contain "
+    "unencrypted Secrets.",
 )
 @single_writer_option
 def command(
@@ -98,12 +100,12 @@ def command(
     plaintext: bool,
     single_writer: bool,
 ) -> None:
-    """Create a repository at REPO: a directory, s3://..., az://..., gs://..., or sftp://... The location must be empty.
-    A missing directory is created, but not its parent; a bucket must exist.
+    """Create a repository at REPO, which can be a directory or an s3://, az://, gs:// or sftp:// URL. The location must be empty. A
+    missing directory is created, but its parent directory, or the bucket, must already exist.
 
-    At least two keys (recipients) can decrypt the backups, so you can lose one key and still restore. One key is kept offline.
-    The text under "Recovery kit" is shown once: print it and lock it away.
-    If REPO is a name in backstay.toml, the key that the file names for it becomes a recipient.
+    Backups are encrypted to at least two keys (recipients), so you can still restore if you lose one. One of the keys is kept
+    offline. The recovery kit is shown only once: print it and store it in a safe place. If REPO is the name of a repository in
+    backstay.toml, the key configured for it becomes a recipient.
 
     For scheduled backups, use `backstay config init`, which also creates the repositories, or `backstay config add`.
     """
@@ -112,7 +114,7 @@ def command(
         raise errors.Usage(
             "--plaintext cannot be combined with --recipient, --offline-recipient, --new-identity or --passphrase",
             why="--plaintext stores the backups without encryption",
-            next_step="to encrypt the backups, leave out --plaintext",
+            next_step="to encrypt the backups, omit --plaintext",
         )
     own = identity_of(os.urandom(32)) if new_identity is not None else None
     recipients = labelled_recipients(recipient)
@@ -142,7 +144,7 @@ def command(
                 for trusted_recipient in planned
             ],
         }
-        call.show(plan, lambda: f"Would make a repository at {call.location} for {len(planned)} recipients")
+        call.show(plan, lambda: f"Would create a repository at {call.location} for {len(planned)} recipients")
         return
 
     def keep(made: Founded, kit: str) -> None:
@@ -163,9 +165,9 @@ def command(
         for path in filter(None, (new_identity, recovery_kit)):
             if file_status.exists(path):
                 call.reporting.warn(
-                    f"backstay wrote secret keys to `{path}` before the error. The repository may have been created anyway, and "
-                    f"would then need these keys. Delete the file only if `{suggest(OWN, 'backstay list {}', call.location)}` "
-                    "says that there is no repository"
+                    f"backstay wrote private keys to `{path}` before the error occurred. If the repository was "
+                    "created despite the error, it needs these keys. Delete the file only if "
+                    f"`{suggest(OWN, 'backstay list {}', call.location)}` reports that the repository does not exist"
                 )
         raise
     if given_kit is not None and recovery_kit is None:
@@ -175,7 +177,7 @@ def command(
     if recovery_kit is not None:
         _print_made(made, call)
     if written := [str(path) for path in (new_identity, recovery_kit) if path is not None]:
-        call.reporting.note(f"move these secret keys to another machine: {', '.join(written)}")
+        call.reporting.note(f"move these private keys to another machine: {', '.join(written)}")
 
 
 def _check_key_files(files: Mapping[str, Path | None]) -> None:
@@ -183,7 +185,7 @@ def _check_key_files(files: Mapping[str, Path | None]) -> None:
         if path is None:
             continue
         if file_status.exists(path):
-            raise errors.TargetExists(f"`{path}` exists", where=str(path))
+            raise errors.TargetExists(f"`{path}` already exists", where=str(path))
         require_outside_git(path, option)
 
 
@@ -203,7 +205,7 @@ def _with_existing_keys(
             stem = file.stem if is_lasting(str(file)) else "operator"
             label = f"{stem}-{len(given) + 1}" if stem in (*given.values(), init.RECOVERY_LABEL) else stem
             options = replace(options, recipients=(*options.recipients, (label, keys[0])))
-            call.reporting.note(f"{file} will open this repository")
+            call.reporting.note(f"{file} will be able to decrypt this repository")
     if has_recipients or files:
         return options
     return _with_keys_of_setup(options, call, root_key, has_label=has_label)
@@ -222,7 +224,7 @@ def _with_keys_of_setup(
     existing = setup_keys(models, call.access, call.reporting, root_key, directories, lost=named.entry)
     if existing is None:
         return options
-    call.reporting.note(f"the keys of {existing.model.name} will open this repository")
+    call.reporting.note(f"this repository will use the same keys as {existing.model.name}")
     return existing.applied_to(options if has_label else replace(options, writer_label=existing.host_label))
 
 
@@ -233,7 +235,7 @@ def _print_made(made: Founded, call: RepositoryCall, kit: str = "") -> None:
         data["recovery_kit"] = kit
     call.show(data, lambda: _as_text(made, call.location, str(call.state(made.repository).directory)))
     if kit and call.output is Format.TABLE:
-        click.echo(f"\nRecovery kit, shown only once:\n\n{kit}", nl=False)
+        click.echo(f"\nRecovery kit (shown only once):\n\n{kit}", nl=False)
     sys.stdout.flush()
 
 
@@ -260,9 +262,9 @@ def _as_text(made: Founded, location: str, state: str) -> str:
             ("Location", location),
             (
                 "Encryption",
-                "on" if repository.is_sealed else "NONE: anyone who can read the storage can read everything",
+                "on" if repository.is_sealed else "NONE: anyone with access to the storage can read all backups",
             ),
-            ("This host", f"signs with {made.writer.public[:16]}..., kept in {state}"),
+            ("This host", f"signs with key {made.writer.public[:16]}..., stored in {state}"),
         ]
     )
     if not repository.is_sealed:
@@ -285,9 +287,9 @@ def _labelled(text: str, default: str) -> tuple[str, str]:
         label, public = default, text
     if os.path.isfile(public):
         raise errors.RecipientInvalid(
-            f"`{public}` is a file, but a recipient is a public key",
+            f"`{public}` is a file, but a recipient must be a public key",
             next_step=advice(
-                "write the key itself, age1...; for a file with a secret key, use `backstay init REPO --identity FILE`"
+                "specify the public key itself (age1...); to use a private key file, run `backstay init REPO --identity FILE`"
             ),
         )
     return label, public

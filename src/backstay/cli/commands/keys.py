@@ -53,25 +53,25 @@ type _Listed = Entry | DeletedKey | KeyValue
     "--rev",
     type=click.IntRange(min=0),
     default=0,
-    help="Read the keys as they were at this revision; 0 is the newest.",
+    help="Read the keys as of this revision; 0 means the latest.",
 )
-@click.option("--count", is_flag=True, help="Only print the number of keys.")
+@click.option("--count", is_flag=True, help="Print only the number of keys.")
 @click.option(
     "--sizes",
     is_flag=True,
     help="Also show the size of each value in bytes (for `live`, this reads all values from etcd).",
 )
-@click.option("--deleted", is_flag=True, help="Also list deleted keys, until etcd has compacted their deletion.")
+@click.option("--deleted", is_flag=True, help="Also list deleted keys that etcd has not yet compacted.")
 @click.option(
     "--values",
     is_flag=True,
-    help="Also print the values, except those of Secrets. With `-o json`, binary values are printed in base64.",
+    help="Also print the values, except for Secrets. With `-o json`, binary values are base64-encoded.",
 )
 @click.option(
     "--containing",
     default="",
     metavar="TEXT",
-    help="Only keys whose values contain TEXT; Secrets are left out.",
+    help="List only keys whose values contain TEXT; Secrets are skipped.",
 )
 @click.option("--limit", type=click.IntRange(min=1), help="Stop after this many keys.")
 @source_argument()
@@ -90,10 +90,10 @@ def keys(
     limit: int | None,
     sources: Sources,
 ) -> None:
-    """List the keys of SOURCE: a snapshot file, a data directory, `live`, or a backup of a repository.
+    """List the keys in SOURCE, which can be a snapshot file, a data directory, `live` or a backup in a repository.
 
-    A GLOB has an asterisk and must match the whole key: `*` matches text within one segment of the path, and `**` any text.
-    Without an asterisk, all keys that begin with PREFIX are listed. Bytes that are not text are written `\\xNN`.
+    A pattern that contains an asterisk is a GLOB and must match the whole key: `*` matches within one path segment, and `**`
+    matches any text. Any other pattern is treated as a PREFIX. Non-printable bytes are written as `\\xNN`.
     """
     chosen, at = Selection.parse(selection), Revision(revision)
     if containing and (count or deleted):
@@ -133,7 +133,7 @@ def keys(
 def say_no_keys(source: Source, selection: str, at: Revision, reporting: Reporting) -> None:
     """If no key matches `selection`, report how the keys of the source begin."""
     if selection and (there := beginnings(source.keys(Selection(), at))):
-        reporting.note(printable(f"no key matches `{selection}`; existing keys by prefix: {there}"))
+        reporting.note(printable(f"no keys match `{selection}`; existing keys by prefix: {there}"))
 
 
 def _print_table(entries: Iterable[_Listed], *, sizes: bool, values: bool) -> None:

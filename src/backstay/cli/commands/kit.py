@@ -43,14 +43,14 @@ from backstay.resolve.repositories import Access
     default=PROVEN_WITHIN.days,
     show_default=True,
     metavar="DAYS",
-    help="Report a problem if the last `backstay recipient test` of the recovery kit was more than DAYS days ago.",
+    help="Report a problem if the recovery kit has not been tested with `backstay recipient test` in the last DAYS days.",
 )
 def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) -> int:
-    """List what you would lack to restore the newest backup of REPO. The command checks that you can decrypt the backup. Then it
-    looks in the backup for certificates, tokens, the EncryptionConfiguration and etcd's version.
+    """Check whether you have everything needed to restore the latest backup in REPO. The command checks that you can decrypt the
+    backup and that it includes certificates, tokens, the EncryptionConfiguration and the etcd version.
 
-    If you give REPO by its name in backstay.toml, the command also checks that the 3-2-1 rule is met. Nothing is changed. The
-    exit status is 4 if a restore could not bring back all data, and 3 if it would only be harder.
+    If you specify REPO by its name in backstay.toml, the command also checks that the 3-2-1 backup rule is met. It does not change
+    anything. The exit status is 4 if a restore could not recover all data, and 3 if a restore would be possible but more difficult.
     """
     with call.progress() as progress, call.opened() as opened:
         call.warn_of_wrong_keys(opened)
@@ -118,19 +118,19 @@ def _as_data(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
 def _as_text(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -> str:
     rows: list[tuple[str, object]] = [
         ("Cluster", kit.point.cluster),
-        ("Backup", f"{kit.point.id} of {time_plain(kit.point.time)}"),
+        ("Backup", f"{kit.point.id} from {time_plain(kit.point.time)}"),
         (
-            "Other files",
-            ", ".join(sorted(kit.kinds)) or ("none" if kit.facts is not None else "unknown without an identity"),
+            "Control-plane files",
+            ", ".join(sorted(kit.kinds)) or ("none" if kit.facts is not None else "unknown without a private key"),
         ),
         ("Checked", describe(kit.point.assessment)),
         ("Values", _values(kit)),
-        ("etcd", kit.release or "unknown release"),
+        ("etcd", kit.release or "unknown version"),
     ]
     if promise is not None:
         rows.append(("Repositories", ", ".join(copy.name for copy in promise.copies)))
     readers = columns(
-        ("RECIPIENT", "", "OPENS IT", "LAST PROVEN"),
+        ("RECIPIENT", "", "CAN DECRYPT", "LAST TESTED"),
         [
             (
                 recipient.label,
@@ -142,10 +142,12 @@ def _as_text(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
         ],
     )
     table = findings_table(findings)
-    return "\n\n".join([pairs(rows), readers, *([table] if table else ["Nothing is missing."])])
+    return "\n\n".join(
+        [pairs(rows), readers, *([table] if table else ["Everything needed for a restore is available."])]
+    )
 
 
 def _values(kit: Kit) -> str:
     if kit.providers is None:
-        return "unknown without an identity"
+        return "unknown without a private key"
     return f"encrypted by {', '.join(sorted(kit.providers))}" if kit.providers else "not encrypted at rest"

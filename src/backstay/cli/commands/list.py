@@ -67,27 +67,27 @@ class _Listing:
 )
 @cluster_option
 @switch_option(
-    "--expired", help="List the backups that are marked for deletion; `retention undelete` can still keep them."
+    "--expired", help="List the backups that are marked for deletion, which `retention undelete` can still recover."
 )
-@switch_option("--archive", help="List the periods in which any second can be restored, and the gaps between them.")
+@switch_option("--archive", help="List the periods available for point-in-time recovery and the gaps between them.")
 @copies_argument()
 def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: bool) -> int:
-    """List the backups, oldest first, with the copies that have them and the room that each copy takes. Other commands take an id
-    from this list as BACKUP.
+    """List backups, oldest first, with the repositories that contain them and the storage used by each repository. Other commands
+    accept an ID from this list as BACKUP.
 
-    With REPO, only its backups are listed. Without it, JSON, YAML, --archive and the exit status are those of the first repository.
-    REPO may also be a folder of snapshot files; each file is then read and verified.
+    If REPO is given, only the backups in that repository are listed. Otherwise, JSON and YAML output, --archive and the exit status
+    cover only the first repository. REPO can also be a directory of snapshot files, in which case each file is read and verified.
 
-    A narrow terminal gets fewer columns; a pipe gets all of them, with exact times.
+    Some columns are omitted on narrow terminals. Piped output includes all columns and exact timestamps.
 
-    Without an identity you see times and sizes, but no revisions and no number of keys. If the signed list of backups is broken,
-    the command lists the backups that it can still trust, and then fails with exit status 6.
+    Without an identity (private key), times and sizes are shown, but revisions and key counts are not. If the signed chain of
+    backups is broken, the command lists the backups that can still be trusted and then exits with status 6.
     """
     if call.location and call.access.named is None and is_folder(call.location):
         if expired or archive:
             raise errors.Usage(
-                f"`{call.location}` is a folder of snapshots, but --expired and --archive need a repository",
-                next_step="leave out these options",
+                f"`{call.location}` is a directory of snapshots, but --expired and --archive require a repository",
+                next_step="omit these options",
             )
         show_listed(call, call.location, call.access.unpacking(), cluster)
         return ExitStatus.OK
@@ -100,7 +100,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     backups = in_state(copies.match(listing.copies for listing in listings.values()), state)
     first = copies.names[0]
     rows = [] if call.output is Format.TABLE else _as_data(backups, listings, first)  # slow for thousands of backups
-    nothing = "Nothing is marked." if expired else "No backups yet."
+    nothing = "No backups are marked for deletion." if expired else "No backups yet."
     show_of_first(call, copies, rows, lambda: _as_text(backups, listings, len(copies.names) > 1) or nothing)
     if backups and not call.location and call.output is Format.TABLE and not _is_terminal(call):
         call.reporting.note(_summary(backups, listings))
@@ -157,11 +157,11 @@ def _tell_problems(
         if why := next(filter(None, reasons), ""):
             named = arguments(filter(None, (call.name, backup.first.id)))
             call.reporting.note(
-                advice("{}; if nobody needs it, run `backstay hold remove {} --reason TEXT`", why, named)
+                advice("{}; if it is no longer needed, run `backstay hold remove {} --reason TEXT`", why, named)
             )
     encrypted = [copy for backup in backups for copy in backup.copies if copy.manifest is not None]
     if encrypted and call.access.is_given and all(copy.facts is None for copy in encrypted):
-        call.reporting.warn("none of the given keys can decrypt these backups: check the passphrase or the identity")
+        call.reporting.warn("none of the given keys can decrypt these backups; check the passphrase or the private key")
     for name, listing in listings.items():
         if listing.odd_marks:
             call.reporting.warn(
@@ -175,7 +175,7 @@ def _tell_problems(
             )
         if listing.damage and name != first:
             problem = listing.damage[0]
-            call.reporting.warn(f"{name} may have more backups: {problem}", code=problem.kind.code)
+            call.reporting.warn(f"{name} may contain backups that are not listed: {problem}", code=problem.kind.code)
 
 
 def _as_data(backups: Sequence[Backup], listings: Mapping[str, _Listing], first: str) -> list[Plain]:
@@ -241,7 +241,7 @@ def _summary(backups: Sequence[Backup], listings: Mapping[str, _Listing]) -> str
     cluster, *others = dict.fromkeys(backup.first.cluster for backup in backups)
     whose = counted(len(others) + 1, "cluster") if others else cluster
     (name, size), *more = ((name, size_text(listing.size or 0)) for name, listing in listings.items())
-    room = ", ".join([f"{name} takes {size}", *map(" ".join, more)])
+    room = ", ".join([f"{name} uses {size}", *map(" ".join, more)])
     return f"{counted(len(backups), 'backup')} of {whose}; {room}"
 
 
@@ -258,7 +258,7 @@ def _legend(backups: Sequence[Backup]) -> str:
 def _show_archive(call: RepositoryCall, copies: AllCopies, cluster: str, state: State) -> None:
     def read_spans(place: Place) -> Sequence[ArchivedSpan]:
         if not isinstance(place, RepositoryPlace):
-            raise errors.Usage(f"`{place.name}` has plain files, but --archive needs a repository")
+            raise errors.Usage(f"`{place.name}` contains plain files, but --archive requires a repository")
         warn_of_breaks(place.repository, copies.access_to(place.name), cluster, call.reporting)
         return spans_of(place.repository, _points(place, cluster, state), call.reporting, needs_key=True)
 
@@ -277,7 +277,7 @@ def spans_of(
             f"{problem}, so the changes up to the next backup cannot be restored; {advice(ARCHIVE_DAMAGED.remedy)}"
         )
     if timeline.missing_key is not None and found:
-        reporting.warn(f"a part of the archive is not listed: {timeline.missing_key}")
+        reporting.warn(f"part of the change archive could not be listed: {timeline.missing_key}")
     elif timeline.missing_key is not None and needs_key:
         raise timeline.missing_key
     return found

@@ -32,16 +32,16 @@ from backstay.resolve.repositories import remember_trust
     "--root-key",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="A file with the recovery kit, or only with the root key.",
+    help="A file containing the recovery kit or just its root key.",
 )
 @click.option("--hosts-upgraded", cls=SwitchOption, hidden=True, expose_value=False)  # accepted, but has no effect
 @click.argument("writers", metavar="[WRITER]...", nargs=-1)
 def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Path | None) -> None:
-    """Choose the hosts that may maintain REPO: delete old backups, and run `hold remove`. Each WRITER is the name or key of one
-    such host.
+    """Set the maintenance hosts for REPO, which are allowed to delete old backups and run `hold remove`. Each WRITER is the name or
+    key of a host.
 
-    backstay then refuses deletions by other hosts; the storage's permissions do not change. Without a WRITER, the command lists
-    each host's rights. Until you name a maintainer, every host may maintain REPO.
+    backstay then rejects deletions by other hosts; permissions in the storage backend are not changed. Without WRITER, the command
+    lists the permissions of each host. Until you set a maintenance host, every host is allowed to maintain REPO.
     """
     with call.opened() as opened:
         trusted = [writer for writer in opened.trust.writers if writer.revoked is None]
@@ -50,9 +50,9 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
             return
         if root_key is None:
             raise errors.Usage(
-                "to choose which hosts may delete old backups, you need the root key",
+                "the root key is required to set which hosts may delete old backups",
                 where="--root-key",
-                next_step="add --root-key FILE; FILE is the recovery kit that was made together with the repository",
+                next_step="add --root-key FILE, where FILE is the recovery kit that was created with the repository",
             )
         root = read_kit_file(root_key).keys.root
         require_root(opened, root)
@@ -80,8 +80,8 @@ def _keys(repository: Repository, trusted: Sequence[TrustedWriter], wanted: Sequ
         if len(own) != 1:
             known = ", ".join(writer.label for writer in trusted)
             raise errors.Usage(
-                f"`{name}` must match exactly one trusted host of the repository, but matches {len(own)}",
-                next_step=f"give the name or key of one of these hosts: {known}",
+                f"`{name}` must match exactly one of the repository's trusted hosts, but it matches {len(own)}",
+                next_step=f"specify the name or key of one of these hosts: {known}",
             )
         found.add(own[0])
     return found
@@ -92,8 +92,8 @@ def _writer_plain(writer: TrustedWriter) -> dict[str, Plain]:
 
 
 def _writers_table(writers: Sequence[TrustedWriter]) -> str:
-    rows = [(writer.label, "backs up, maintains" if writer.maintains else "backs up", writer.key) for writer in writers]
-    return columns(("WRITER", "MAY", "KEY"), rows)
+    rows = [(writer.label, "backup, maintenance" if writer.maintains else "backup", writer.key) for writer in writers]
+    return columns(("WRITER", "ROLES", "KEY"), rows)
 
 
 def _maintainers_text(writers: Sequence[TrustedWriter], *, dry_run: bool) -> str:

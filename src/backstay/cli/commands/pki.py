@@ -36,9 +36,9 @@ class PkiReport:
     examples="""
     backstay pki init pki --hosts etcd.example.com,10.0.0.5
     backstay pki init pki --hosts 10.0.0.5 --dry-run -o json
-    # etcd's certificates have expired: it reads the new ones at its next handshake
+    # renew expired certificates; etcd loads them on the next TLS handshake
     sudo backstay pki init /etc/kubernetes/pki --renew
-    # as kubeadm makes them
+    # use the same key type as kubeadm
     backstay pki init /etc/kubernetes/pki --hosts control-plane-1,10.0.0.5 --key-algorithm rsa-2048
     """,
     changes=True,
@@ -47,7 +47,7 @@ class PkiReport:
     "--hosts",
     default="",
     metavar="LIST",
-    help="Names and addresses of the servers, comma-separated; localhost is always included.",
+    help="Comma-separated host names and IP addresses of the servers; localhost is always included.",
 )
 @click.option(
     "--days", type=int, default=365, show_default=True, metavar="N", help="How long the certificates are valid."
@@ -58,19 +58,19 @@ class PkiReport:
     type=click.Choice([algorithm.value for algorithm in Algorithm]),
     default=Algorithm.ECDSA_P256.value,
     show_default=True,
-    help="The algorithm of new keys.",
+    help="The algorithm for new keys.",
 )
 @click.option(
     "--renew",
     is_flag=True,
-    help="Renew certificates that have expired, or will expire within 30 days, but not the CA. Their keys do not change.",
+    help="Renew certificates that have expired or will expire within 30 days, except the CA. Their keys are reused.",
 )
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False), metavar="[DIR]", default=Path("pki"))
 def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, key_algorithm: str, renew: bool) -> int:
-    """Create what is missing in DIR (default: pki): a CA, and certificates for servers, peers and clients.
+    """Create a CA and server, peer and client certificates in DIR (default: pki), skipping any that already exist.
 
-    An existing CA signs the missing certificates. Existing certificates and keys stay. Certificates that have expired, or will
-    expire soon, are replaced only with --renew. Only the owner can read the keys.
+    If a CA exists, it is used to sign the missing certificates. Existing certificates and keys are kept; certificates that have
+    expired or will expire soon are replaced only with --renew. Private keys are readable only by their owner.
     """
     named = tuple(part for part in hosts.split(",") if part.strip())
     options = PkiOptions(directory.absolute(), named, days, ca_days, Algorithm(key_algorithm), renew)
@@ -121,7 +121,7 @@ def _written_text(report: PkiReport) -> str:
             for certificate in plan.certificates
         ],
     )
-    head = f"{plan.directory}" if report.written else f"Plan (nothing was changed) for {plan.directory}"
+    head = f"{plan.directory}" if report.written else f"Plan for {plan.directory} (no changes were made)"
     flags = report.flags
     uses = (
         ("etcd", report.addresses.etcd + flags.etcd),
@@ -145,9 +145,9 @@ def _flags(who: str, flags: tuple[str, ...]) -> str:
 )
 @click.argument("directory", type=click.Path(path_type=Path), metavar="[DIR]", default=Path("pki"))
 def show(call: Call, *, directory: Path) -> int:
-    """Show the certificates of etcd in DIR (default: pki), in the layout of kubeadm and `backstay pki init`.
+    """Show the etcd certificates in DIR (default: pki), which must use the layout created by kubeadm or `backstay pki init`.
 
-    The exit status is 0 when all are valid, 3 with warnings, and 4 when a certificate does not work.
+    The exit status is 0 if all certificates are valid, 3 if there are warnings, and 4 if a certificate is unusable.
     """
     shown, found = check_directory(directory, call.now())
     data: dict[str, Plain] = {

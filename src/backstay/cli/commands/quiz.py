@@ -23,7 +23,7 @@ from backstay.lab.state.progress import edit_progress
     examples="""
     backstay quiz
     backstay quiz --section 7 --count 5
-    # for teachers: all questions with their answers
+    # for instructors: print all questions with their answers
     backstay quiz -o json | jq -r '.[] | "\\(.ask)\\n   \\(.answer)"'
     """
 )
@@ -31,7 +31,7 @@ from backstay.lab.state.progress import edit_progress
     "--section",
     type=click.IntRange(2, 11),
     metavar="N",
-    help="Only questions about this section of docs/course.md.",
+    help="Ask only questions about this section of docs/course.md.",
 )
 @click.option(
     "--count", type=click.IntRange(min=1), default=10, show_default=True, metavar="N", help="The number of questions."
@@ -40,12 +40,13 @@ from backstay.lab.state.progress import edit_progress
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program for the quiz. Default: backstay's own store.",
+    help="The etcd binary to use for the quiz. Default: backstay's embedded server.",
 )
 def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -> None:
-    """Take a quiz about etcd. You can try commands on a running etcd.
+    """Take a quiz about etcd, with a running etcd on which you can try out commands.
 
-    A line that begins with ! is a command: !etcdctl get /registry --prefix --keys-only. Enter alone shows the answer.
+    To run a command, prefix it with !, for example: !etcdctl get /registry --prefix --keys-only. Press Enter on an empty line to
+    show the answer.
     """
     questions = read_questions(section)
     if call.output is not Format.TABLE:
@@ -55,8 +56,8 @@ def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -
     program = find_etcd(etcd, "") if etcd is not None else None
     with bench(WORLD, program, output.Steps(call.reporting)) as lab:
         click.echo(
-            "An etcd with a sample cluster is running. !COMMAND runs a command on it, Enter alone shows the answer, and "
-            "Ctrl-D ends the quiz.\n"
+            "An etcd server with sample data is running. Type !COMMAND to run a command against it, press Enter to "
+            "show the answer, or press Ctrl-D to quit.\n"
         )
         right = asked = 0
         for question in choose(questions, practice.progress.quiz, count):
@@ -69,7 +70,7 @@ def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -
             with edit_progress(practice.place) as progress:
                 progress.quiz[str(question.number)] = progress.quiz.get(str(question.number), 0) + 1 if was_right else 0
     click.echo(
-        f"\n{right} of {asked} answers were right. The next quiz begins with the questions that you answered wrong."
+        f"\nYou answered {right} of {asked} questions correctly. The next quiz will start with the ones that you got wrong."
     )
 
 
@@ -80,9 +81,9 @@ def _ask(question: Question, lab: Bench) -> bool:
         click.echo(lab.run(answer[1:]).stdout.rstrip())
     if not question.is_judged:
         click.echo(f"   {question.answer}")
-        return click.confirm("   Was your answer right?", default=False)
+        return click.confirm("   Was your answer correct?", default=False)
     was_right = is_right(question.fact, lab.current.scene(), answer) if question.fact else question.accepts(answer)
-    click.echo(f"   {'Yes.' if was_right else 'No.'} {question.answer}")
+    click.echo(f"   {'Correct.' if was_right else 'Incorrect.'} {question.answer}")
     if question.command and not was_right:
         click.echo(f"   {question.command}")
     click.echo("")

@@ -37,8 +37,8 @@ from backstay.resolve.kits import KitFile
 from backstay.text.plural import counted
 
 _ROOT_KEY_STAYS = (
-    "the recovery kit also has the root key, which still adds readers and hosts. If somebody else may have the kit, run "
-    "`backstay recipient replace recovery --root-key KIT`"
+    "the recovery kit also contains the root key, which can still be used to add recipients and hosts. If the kit "
+    "may have been compromised, run `backstay recipient replace recovery --root-key KIT`"
 )
 
 
@@ -57,10 +57,10 @@ class _Listed(NamedTuple):
 )
 @copies_argument()
 def list_recipients(call: RepositoryCall) -> None:
-    """List the recipients of every copy, or only of REPO: the public keys whose owners can read the backups. The list also shows
+    """List the recipients (the public keys that backups are encrypted to) of every repository, or only of REPO. The list also shows
     when each key last passed `recipient test`.
 
-    JSON and YAML have the recipients of the first repository.
+    JSON and YAML output includes only the recipients of the first repository.
     """
     copies = call.all_copies()
     listed = copies.run_in_repositories(
@@ -95,7 +95,7 @@ def _recipients_table(listed: Mapping[str, _Listed]) -> str:
     """The recipients as a table. A key counts as proven when it is proven in all of its copies."""
     recipients = {recipient.id: recipient for one in listed.values() for recipient in one.recipients}
     if not recipients:
-        return "Nobody: this repository is not encrypted."
+        return "No recipients: this repository is not encrypted."
     rows = []
     for recipient in recipients.values():
         names = [name for name, one in listed.items() if any(own.id == recipient.id for own in one.recipients)]
@@ -103,7 +103,7 @@ def _recipients_table(listed: Mapping[str, _Listed]) -> str:
         proven = "never" if None in times else f"{min(filter(None, times)):%Y-%m-%d}"
         where = [",".join(names)] if len(listed) > 1 else []
         rows.append((recipient.label, _kind(recipient), proven, *where, recipient.id, recipient.public))
-    return columns(("RECIPIENT", "", "LAST PROVEN", *(["COPIES"] if len(listed) > 1 else []), "ID", "KEY"), rows)
+    return columns(("RECIPIENT", "", "LAST TESTED", *(["REPOSITORIES"] if len(listed) > 1 else []), "ID", "KEY"), rows)
 
 
 def _kind(recipient: TrustedRecipient) -> str:
@@ -123,9 +123,11 @@ def _kind(recipient: TrustedRecipient) -> str:
     changes=True,
 )
 @kits_option
-@switch_option("--offline", help="The private key of this recipient is kept offline.")
+@switch_option("--offline", help="Record that this recipient's private key is kept offline.")
 @switch_option(
-    "--only-new", help="Give no access to older backups now; a later `recipient rewrap` does. Needs no identity."
+    "--only-new",
+    help="Grant access to new backups only, which does not require a private key. A later `recipient rewrap` "
+    "extends the access to existing backups.",
 )
 @copies_argument(most_following=2)
 @click.argument("label")
@@ -133,11 +135,12 @@ def _kind(recipient: TrustedRecipient) -> str:
 def add(
     call: RepositoryCall, *, label: str, public: str, root_key: tuple[Path, ...], offline: bool, only_new: bool
 ) -> int:
-    """Allow another recipient to read the backups in every copy, or only in REPO, old ones too. No data is rewritten.
+    """Grant another recipient access to both new and existing backups in every repository, or only in REPO. Backup data is not
+    rewritten.
 
-    RECIPIENT is a public key of age, or a key of Vault's Transit engine (vault:https://HOST/MOUNT/KEY), or of AWS KMS
-    (aws-kms:ARN). If a key service does not answer, nothing is changed. The exit status is 3 if a copy was left out, or if the
-    new recipient did not get access to all older backups.
+    RECIPIENT is an age public key, a Vault Transit key (vault:https://HOST/MOUNT/KEY) or an AWS KMS key (aws-kms:ARN). If a key
+    service is unreachable, no changes are made. The exit status is 3 if a repository was skipped or if the new recipient could not
+    be given access to all existing backups.
     """
     recipient = new_recipient(label, public, offline=offline)
     copies = call.all_copies()
@@ -161,18 +164,19 @@ def _add(
     is_repeated = recipient in opened.trust.recipients and not call.location  # for a copy that was away
     if not is_repeated and any(one.public == recipient.public or one.label == label for one in opened.trust.recipients):
         raise errors.Usage(
-            f"the repository already has a recipient with the name `{label}` or with this key",
+            f"the repository already has a recipient named `{label}` or with the same key",
             where=opened.store.location,
             next_step=advice(
-                "list the recipients with `backstay recipient list REPO`; for a new key, choose another name"
+                "list the recipients with `backstay recipient list REPO`; to add a new key, choose a different name"
             ),
         )
     is_returning = _was_removed(opened, recipient)
     if is_returning and only_new:
         raise errors.Usage(
-            "--only-new cannot be used for a key that was removed from this repository earlier",
+            "--only-new cannot be used for a key that was previously removed from this repository",
             where=opened.store.location,
-            why="older backups would be reported as corrupt, because they list key files for it that no longer exist",
+            why="older backups would be reported as corrupt, because they refer to this recipient's key files, which "
+            "no longer exist",
             next_step="add a new key instead, or omit --only-new",
         )
     plan = plan_rewrap(opened, () if only_new else (recipient,), remove_stale=False)
@@ -193,13 +197,15 @@ def _add(
         if not is_repeated:
             put_trust(opened, kit.keys.root, now=call.now(), recipients=(*opened.trust.recipients, recipient))
     word = "Would add" if call.dry_run else "Added"
-    lost = f"; {failed} older keys could not be opened" if failed else ""
+    lost = f"; {failed} could not be decrypted" if failed else ""
     if failed:
         finish = suggest(OWN, "backstay recipient rewrap {} --keep-old --identity FILE", place.name)
-        call.reporting.warn(f"{label} cannot read all older backups yet; with a key that opens them, run `{finish}`")
+        call.reporting.warn(
+            f"{label} cannot decrypt all existing backups yet; run `{finish}` with a key that can decrypt them"
+        )
     return Outcome(
         {**_recipient_plain(recipient), "epochs": count, "failed": failed, "changed": not call.dry_run},
-        f"{word} {label} ({recipient.id}); keys of older backups that it gets: {count}{lost}",
+        f"{word} {label} ({recipient.id}); daily keys of existing backups shared with it: {count}{lost}",
         ExitStatus.WARNINGS if failed else ExitStatus.OK,
     )
 
@@ -216,11 +222,11 @@ def _add(
 @copies_argument(most_following=1)
 @click.argument("label")
 def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...]) -> int:
-    """Remove a recipient, by its label or ID, from every repository or only from REPO. It loses access to both old and new
-    backups, but can still read anything that it has already copied.
+    """Remove a recipient, specified by label or ID, from every repository or only from REPO. The recipient loses access to both old
+    and new backups, but can still read anything that it has already copied.
 
-    Two recipients must remain, one of them offline. For operator.key and the recovery kit, use `recipient replace`. The exit status
-    is 3 if a repository was skipped, or if the recipient keeps some access.
+    At least two recipients must remain, one of them offline. To replace operator.key or the recovery kit, use `recipient replace`.
+    The exit status is 3 if a repository was skipped or if the recipient retains some access.
     """
     copies = call.all_copies()
     removed: list[TrustedRecipient] = []
@@ -239,9 +245,14 @@ def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...]) -> i
     if any(map(is_of_kit, removed)):
         call.reporting.warn(advice(_ROOT_KEY_STAYS))
     for setting in settings_with([recipient.public for recipient in removed], call.access.find_configuration()):
-        call.reporting.warn(f"{label} still opens new files, because backstay.toml names its key in {setting}")
+        call.reporting.warn(
+            f"{label} can still decrypt new files, because its key is listed in {setting} in backstay.toml"
+        )
         status = status if call.location else ExitStatus.WARNINGS
-    call.reporting.note("backups that its owner has copied stay readable, as do a bucket's deleted versions of them")
+    call.reporting.note(
+        "the removed key can still decrypt backups that were copied earlier, as well as deleted object versions kept "
+        "by a bucket"
+    )
     call.note_other_copies()
     return status
 
@@ -260,9 +271,9 @@ def _named(repository: Repository, label: str) -> list[TrustedRecipient]:
 
 def _not_one_recipient(count: int, label: str, where: str) -> errors.BackstayError:
     return errors.Usage(
-        f"the repository has {f'{count} recipients' if count else 'no recipient'} with the name or id `{label}`",
+        f"the repository has {f'{count} recipients' if count else 'no recipient'} with the name or ID `{label}`",
         where=where,
-        next_step=advice("give the id of one recipient from `backstay recipient list REPO`"),
+        next_step=advice("specify the ID of a single recipient from `backstay recipient list REPO`"),
     )
 
 
@@ -273,7 +284,7 @@ def _remove(call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequen
             require_recipients(rest)
     except errors.RecipientsTooFew as problem:
         command = suggest(OWN, "backstay recipient replace {} --root-key {}", gone[0].label, kit.path)
-        problem.next_step = f"put a new key in its place with `{command}`"
+        problem.next_step = f"replace it with a new key by running `{command}`"
         raise
     ids = {recipient.id for recipient in gone}
     own = [name for name in slot_names(opened) if object_names.slot_recipient(name) in ids]
@@ -286,7 +297,7 @@ def _remove(call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequen
         removed = done.removed
         kept = len(done.kept)
     word = "Would remove" if call.dry_run else "Removed"
-    stay = f", {kept} kept, because they are locked or no other recipient has the key" if kept else ""
+    stay = f", {kept} kept because they are locked or no other recipient has the key" if kept else ""
     return Outcome(
         {**_recipient_plain(gone[0]), "slots_removed": removed, "slots_kept": kept, "changed": not call.dry_run},
         f"{word} {gone[0].label} ({gone[0].id}); {removed} key files deleted{stay}",
@@ -302,16 +313,17 @@ def _remove(call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequen
     """,
     changes=True,
 )
-@switch_option("--keep-old", help="Let removed recipients still read older backups.")
+@switch_option("--keep-old", help="Allow removed recipients to keep their access to existing backups.")
 @copies_argument()
 def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
-    """Apply the present list of recipients to older backups, in every copy or only in REPO: new recipients can open them, removed
-    ones cannot. This includes recipients that were added with --only-new; --dry-run names all who would gain access.
+    """Apply the current recipient list to existing backups in every repository, or only in REPO, so that new recipients can decrypt
+    them and removed recipients cannot. This includes recipients added with --only-new; --dry-run lists every recipient that would
+    gain access.
 
-    The backups of each day have their own key, and each recipient has a small file with an encrypted copy of that key. The
-    command only adds and deletes these files. It keeps the file of a removed recipient if no other recipient has that key, or if
-    the storage locks the file. A removed recipient can still open the backups that it copied earlier. The exit status is 3 when
-    something could not be done.
+    Each day's backups are encrypted with a daily key, and each recipient has a small key file that contains an encrypted copy of
+    it. The command only adds and deletes these key files. A removed recipient's key file is kept if no other recipient has that key
+    or if the file is locked in the storage backend. A removed recipient can still decrypt any backups that it copied earlier. The
+    exit status is 3 if some changes could not be made.
     """
 
     def work(place: RepositoryPlace) -> Outcome:
@@ -377,15 +389,16 @@ def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
 @kits_option
 @switch_option(
     "--writer-key",
-    help="Also give this host a new signing key; existing backups stay valid, but new ones need the new key.",
+    help="Also generate a new signing key for this host. Existing backups remain valid, but new backups must be "
+    "signed with the new key.",
 )
 @copies_argument()
 def rotate(call: RepositoryCall, *, root_key: tuple[Path, ...], writer_key: bool) -> int:
-    """Make each host encrypt its next backup with a new key, in every copy or only in REPO. Without this command, a host changes
-    its key once a day. It takes nobody's access away; `recipient replace` and `recipient remove` do.
+    """Force every host to use a new encryption key for its next backup in every repository, or only in REPO. Hosts normally rotate
+    their keys once a day. Rotation does not revoke anyone's access; for that, use `recipient replace` or `recipient remove`.
 
-    A host keeps today's key in its state directory, so run this command there with --writer-key if somebody may have copied that
-    directory. The stolen key cannot decrypt later backups. Older backups do not change.
+    Each host stores the current daily key in its state directory. If that directory may have been compromised, run this command on
+    the host with --writer-key, so that the stolen key cannot decrypt later backups. Existing backups are not changed.
     """
 
     def work(place: RepositoryPlace, kit: KitFile) -> Outcome:
@@ -399,10 +412,10 @@ def rotate(call: RepositoryCall, *, root_key: tuple[Path, ...], writer_key: bool
             else:
                 put_key(opened, state, kit.keys.root, plan, now=call.now(), entropy=os.urandom)
         label = "" if plan is None else plan.writer.label
-        word = "Would change" if call.dry_run else "Changed"
-        text = f"{word} the encryption key: each host uses a new one from its next backup on"
+        word = "Would rotate" if call.dry_run else "Rotated"
+        text = f"{word} the encryption key: each host will use a new key starting with its next backup"
         if plan is not None:
-            text += f"; {label} gets a new signing key"
+            text += f"; {label} also gets a new signing key"
         number = opened.trust.number + (not call.dry_run)
         return Outcome({"trust": number, "writer": label or None, "changed": not call.dry_run}, text)
 
@@ -410,6 +423,7 @@ def rotate(call: RepositoryCall, *, root_key: tuple[Path, ...], writer_key: bool
     outcomes = call.change_trust(root_key, work, copies)
     replace = suggest(OWN, "backstay recipient replace --root-key {}", root_key[0])
     call.reporting.note(
-        f"this takes nobody's access away. If somebody has had operator.key or the kit, run `{replace}`"
+        "rotation does not revoke anyone's access. If operator.key or the recovery kit may have been compromised, "
+        f"run `{replace}`"
     )
     return show_outcomes(call, copies, outcomes)

@@ -27,8 +27,8 @@ from backstay.runtime import file_status
 from backstay.text.plural import counted, enumerated
 
 _STAYS_WITH_PERSON = (
-    "the backups that they have copied, and the Secrets in them",
-    "the credentials of storages and hosts that they know: change those",
+    "any backups that they have copied, including the Secrets in them",
+    "any storage and host credentials that they know, so rotate those too",
 )
 
 
@@ -46,20 +46,22 @@ _STAYS_WITH_PERSON = (
     "--keys",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help=f"The directory for the new keys. Default: {NEW_KEYS}, beside backstay.toml, or in the state directory if that "
-    "file is in a git working tree.",
+    help=f"The directory for the new keys. Default: {NEW_KEYS} next to backstay.toml, or in the state directory if "
+    "that file is in a Git working tree.",
 )
 @copies_argument(most_following=None)
 @click.argument("names", nargs=-1, metavar="[KEY]...")
 def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Path, ...], keys: Path | None) -> int:
-    """Replace the recovery kit and operator.key in every copy, or only in REPO, for example when a colleague leaves. The new keys
-    open all backups. The old ones open none, and the old kit can no longer add readers or hosts.
+    """Replace the recovery kit and operator.key in every repository, or only in REPO, for example when a colleague leaves. The new
+    keys can decrypt all backups. The old keys can no longer decrypt any, and the old kit can no longer add recipients or hosts.
 
-    To replace only some keys, name them as `recipient list` does; `recovery` is the kit. For the key `passphrase`, --passphrase
-    asks for the new one. The old keys stay valid until the new ones have opened the backups. No backup is rewritten.
+    To replace only some keys, specify them by the names shown in `recipient list`; `recovery` is the recovery kit. To replace the
+    `passphrase` key, add --passphrase, which prompts for the new one. The old keys remain valid until the new keys have
+    successfully decrypted the backups. Backup data is not rewritten.
 
-    After the kit is replaced, backstay 0.9.0 and earlier refuse the repository, so upgrade all hosts first. The exit status is 3
-    if an old key still opens something. After an interruption, or when a copy is back, run the same command again.
+    Upgrade all hosts first, because backstay 0.9.0 and earlier reject a repository whose recovery kit has been replaced. The exit
+    status is 3 if an old key can still decrypt some data. If the command is interrupted, or when an unreachable repository is
+    available again, rerun the same command.
     """
     kits = Kits(root_key)
     copies = call.all_copies()
@@ -70,10 +72,10 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
     if keys is not None and new_files:
         require_outside_git(keys, "--keys")
     if call.dry_run:
-        call.show(_as_data(plan, {}), lambda: f"{_plan_text(plan)}\n\nNothing was changed.")
+        call.show(_as_data(plan, {}), lambda: f"{_plan_text(plan)}\n\nNo changes were made.")
         return warn_of_failures(copies, call.reporting, "would keep the old keys")
     if not plan.is_stored:
-        away = "".join(f"\n{name} does not answer, and keeps the old keys for now." for name in copies.failures)
+        away = "".join(f"\n{name} is unreachable and will keep the old keys for now." for name in copies.failures)
         with fitted(sys.stderr, call.environment):
             question = f"{_plan_text(plan)}\n{away}\nReplace these keys?"
         call.confirm(question)
@@ -85,11 +87,11 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
     call.show(_as_data(plan, results), lambda: _result_text(plan, results, is_complete=is_complete))
     for text in remains:
         call.reporting.warn(text)
-    warn_of_failures(copies, call.reporting, "may still have the old keys")
+    warn_of_failures(copies, call.reporting, "may still use the old keys")
     call.note_other_copies()
     _report_other_repositories(plan, kits, [copies.full_location_of(name) for name in results], directory, call)
     if copies.failures:
-        call.reporting.warn(f"keep the old keys and {directory}, and run this command again when that is mended")
+        call.reporting.warn(f"keep the old keys and {directory}, and run this command again when the problem is fixed")
     return ExitStatus.OK if is_complete else ExitStatus.WARNINGS
 
 
@@ -105,8 +107,8 @@ def _report_other_repositories(
     done = read_kit_file(file).locations
     if others := [location for kit in kits.given for location in kit.locations if location not in done]:
         call.reporting.note(
-            f"the old kit also lists {enumerated(others)}. To replace the keys there, repeat this command with the "
-            f"configuration of each, and add `{fragment('--keys {}', directory)}`"
+            f"the old recovery kit also lists {enumerated(others)}. To replace the keys there, rerun this command "
+            f"with the configuration for each location and add `{fragment('--keys {}', directory)}`"
         )
 
 
@@ -129,9 +131,12 @@ def _plan_text(plan: ReplacementPlan) -> str:
     if files := [str(key.file) for key in plan.keys if key.file is not None]:
         rows.append(("New keys", ", ".join(files)))
     if plan.new_kit is not None:
-        hosts = enumerated([*plan.hosts, "every machine that restores"])
+        hosts = enumerated([*plan.hosts, "every machine used for restores"])
         rows.append(
-            ("Upgrade", f"backstay 0.9.0 and earlier then make no backup, and restore none. Upgrade {hosts} first")
+            (
+                "Upgrade",
+                f"backstay 0.9.0 and earlier will no longer be able to take or restore backups. Upgrade {hosts} first",
+            )
         )
     return pairs(rows)
 
@@ -140,34 +145,36 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
     subject = f"{enumerated(map(_name, plan.keys))}, in {enumerated(results)}"
     if is_complete and not any(result.is_changed for result in results.values()):
         return paragraph(
-            f"Nothing was changed: these keys have already replaced {subject}. To replace them in turn, name an empty "
-            "directory with --keys, or give another passphrase.",
+            f"No changes were made, because these keys have already replaced {subject}. To replace them again, "
+            "specify an empty directory with --keys, or use a different passphrase.",
             indent="",
         )
     rows = [("Replaced", subject)]
     stays = list(_STAYS_WITH_PERSON)
     if versioned := enumerated(name for name, result in results.items() if result.keeps_versions):
         stays.append(
-            f"the earlier backups in {versioned}, while they can read the bucket's deleted versions below keys/"
+            f"earlier backups in {versioned}, as long as they can read the bucket's deleted object versions under keys/"
         )
     if is_complete:
-        rows.append(("Backups", "all open with the new keys" + ("" if versioned else ", and none with the old ones")))
-    rows += [("Other readers", ", ".join(plan.other_readers) or "none"), ("Trusted hosts", ", ".join(plan.hosts))]
-    parts = [pairs(rows), f"Whoever had the old keys still has:\n{bullets(stays)}"]
+        rows.append(
+            ("Backups", "all can be decrypted with the new keys" + ("" if versioned else "and none with the old keys"))
+        )
+    rows += [("Other recipients", ", ".join(plan.other_readers) or "none"), ("Trusted hosts", ", ".join(plan.hosts))]
+    parts = [pairs(rows), f"Anyone who had the old keys can still access:\n{bullets(stays)}"]
     if away := [_advice(key) for key in plan.keys if key.file is not None]:
         parts.append(keys_advice(away))
     hosts = sorted({host for result in results.values() for host in result.hosts})
     if plan.new_kit is not None and len(hosts) > 1:
         # Until a host has read the repositories, somebody with the old kit could put the old documents back unnoticed.
-        note = "each host then knows the new kit"
+        note = "informs each host of the new kit"
         parts.append(f"Next:\n  {suggest(OWN, 'backstay status --hosts {}', ','.join(hosts), note=note)}")
     return "\n\n".join(parts)
 
 
 def _advice(key: NewKey) -> str:
     if key.recipient.offline:
-        return f"{key.file} is for emergencies: print it and lock it away"
-    return f"{key.file}: put it wherever the old one is used, also on a maintainer"
+        return f"{key.file} is for emergencies: print it and store it securely"
+    return f"{key.file}: install it wherever the old key is used, including maintenance hosts"
 
 
 def _remains(plan: ReplacementPlan, results: Mapping[str, Replaced], call: RepositoryCall) -> Iterator[str]:
@@ -175,19 +182,20 @@ def _remains(plan: ReplacementPlan, results: Mapping[str, Replaced], call: Repos
     for name, result in results.items():
         if result.unopened:
             yield (
-                f"in {name}, the new keys do not open {counted(len(result.unopened), 'daily key')}, so the old keys keep their "
-                "access to those. Keep the old keys, and run this command again with an --identity that opens all backups"
+                f"in {name}, the new keys cannot decrypt {counted(len(result.unopened), 'daily key')}, so the old "
+                "keys retain access to the affected backups. Keep the old keys, and run this command again with an "
+                "--identity that can decrypt all backups"
             )
         if result.locked:
             yield (
-                f"in {name}, the old keys still open the earlier backups, because the storage refused to delete their files "
-                f"for {counted(len(result.locked), 'daily key')}. Run this command again when the locks have ended, or with "
-                "credentials that may delete"
+                f"in {name}, the old keys can still decrypt earlier backups, because the storage backend refused to "
+                f"delete their key files for {counted(len(result.locked), 'daily key')}. Run this command again after "
+                "the locks expire, or with credentials that allow deletion"
             )
     for setting in settings_with(plan.old, call.access.find_configuration()):
         yield (
-            f"backstay.toml names an old key in {setting}, so that key opens new files too: put the new public key from "
-            "`backstay recipient list` there. Keep the old key for the files that exist"
+            f"an old key is listed in {setting} in backstay.toml, so it can also decrypt new files. Replace it with "
+            "the new public key from `backstay recipient list`, and keep the old key for decrypting existing files"
         )
 
 

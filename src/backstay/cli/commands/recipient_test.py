@@ -54,15 +54,15 @@ from backstay.resolve.repositories import Access, asked_identities, state_of
 )
 @copies_argument()
 def command(call: RepositoryCall, *, root_key: Path | None) -> int:
-    """Test that the given identities open the backups in every copy, or only in REPO, for example that the printed recovery kit
-    still works.
+    """Test that the given private keys can decrypt the backups in every repository, or only in REPO. Use this, for example, to
+    confirm that a printed recovery kit still works.
 
-    The command opens one backup of each day. The result is stored with its date, and `recipient list` and `kit` show
-    it; --dry-run stores nothing. The exit status is 7 if one of the given key files cannot decrypt a backup. A further copy that
-    is away, or has other keys, gets only a warning.
+    The command tests one backup from each day. Unless you specify --dry-run, the result is stored with its date and shown by
+    `recipient list` and `kit`. The exit status is 7 if any of the given key files cannot decrypt a backup. If a secondary
+    repository is unreachable or uses different keys, the command only prints a warning.
 
-    To clear the `keys-on-host` warning, test a copy of the keys: run this command on another machine, or paste or pipe the copy
-    into it with `--identity -`.
+    To clear the `keys-on-host` warning, test a copy of the keys: run this command on another machine, or use `--identity -` and
+    paste or pipe in the copy.
     """
     copies = call.all_copies()
     tests = copies.run_in_repositories(
@@ -71,7 +71,9 @@ def command(call: RepositoryCall, *, root_key: Path | None) -> int:
     first = next(iter(tests.values()))
     foreign = [name for name in first.foreign if all(name in test.foreign for test in tests.values())]
     for name in foreign:
-        call.reporting.warn(f"{name} opens no backup: it has no key of a recipient of this repository")
+        call.reporting.warn(
+            f"{name} cannot decrypt any backups, because it does not contain the key of any of this repository's recipients"
+        )
     call.show(_as_data(first), lambda: _table(tests))
     warn_of_failures(copies, call.reporting, "was not tested")
     if (problem := copies.failures.get(copies.names[0])) and not isinstance(problem, errors.KeyUnavailable):
@@ -121,14 +123,14 @@ def _store(call: RepositoryCall, opened: Repository, proof: KeyProof, access: Ac
     key = _signing_key(opened, access, root_key)
     if key is None:
         call.reporting.note(
-            "the result of the test was not stored, because the repository does not trust this host; to store "
-            "the result, run the test again with --root-key FILE"
+            "the test result was not stored because the repository does not trust this host; to store it, rerun the "
+            "test with --root-key FILE"
         )
         return False
     try:
         put_proof(opened, proof, key, os.urandom)
     except errors.BackstayError as problem:  # a full storage must not hide the result
-        call.reporting.warn(f"the result of the test was not stored in the repository: {problem}")
+        call.reporting.warn(f"the test result was not stored in the repository: {problem}")
         return False
     return True
 
@@ -196,10 +198,10 @@ def _table(tests: Mapping[str, _Test]) -> str:
     for name, test in tests.items():
         where = [name] if len(tests) > 1 else []
         rows += [
-            (recipient.label, *where, str(epoch.epoch), "opens" if epoch.opened else "DOES NOT OPEN", epoch.why)
+            (recipient.label, *where, str(epoch.epoch), "decrypts" if epoch.opened else "CANNOT DECRYPT", epoch.why)
             for recipient, epochs in test.tried
             for epoch in epochs
         ]
     if not rows:
-        return "Nothing is encrypted yet."
-    return columns(("RECIPIENT", *(["COPY"] if len(tests) > 1 else []), "DAILY KEY", "", ""), rows)
+        return "There are no encrypted backups yet."
+    return columns(("RECIPIENT", *(["REPOSITORY"] if len(tests) > 1 else []), "DAILY KEY", "", ""), rows)

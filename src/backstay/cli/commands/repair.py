@@ -40,29 +40,32 @@ from backstay.text.escapes import escaped
     "copies",
     multiple=True,
     metavar="LOCATION",
-    help="A copy of REPO that `backstay copy` has made, or the original of such a copy; may be repeated.",
+    help="A copy of REPO created by `backstay copy`, or the repository that REPO was copied from; may be repeated.",
 )
 @click.option(
     "--from",
     "source",
     default="",
     metavar="FILE|DIR|live",
-    help="The source of the full backup. Default: the running etcd that backstay.toml or --endpoints names.",
+    help="The source for the full backup. Default: the running etcd specified by backstay.toml or --endpoints.",
 )
-@click.option("--cluster", default="", metavar="NAME", help="The cluster of the full backup, if REPO has several.")
+@click.option(
+    "--cluster", default="", metavar="NAME", help="The cluster to take the full backup of, if REPO contains several."
+)
 @switch_option(
     "--versions-checked",
-    help="Write off lost files although the bucket's older versions cannot be listed: you have looked, and they are not there.",
+    help="Confirm that you have checked the bucket's older object versions manually. Missing files are then recorded "
+    "as lost even though backstay cannot list those versions.",
 )
 @switch_option(
     "--upgrade-format",
-    help="Only switch REPO to the newest format, which backstay 0.7.0 and earlier cannot use. No backup is rewritten.",
+    help="Only upgrade REPO to the latest format, which backstay 0.7.0 and earlier do not support. Backups are not rewritten.",
 )
 @click.option(
     "--root-key",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="For --upgrade-format: the recovery kit of REPO.",
+    help="The recovery kit of REPO, for use with --upgrade-format.",
 )
 def command(
     call: RepositoryCall,
@@ -75,25 +78,29 @@ def command(
     root_key: Path | None,
     connection: ConnectionSettings,
 ) -> int:
-    """Repair REPO: read every file, take damaged ones from other copies, write off what is lost, and make a full backup.
+    """Repair REPO: read every file, replace corrupt files from other copies, record unrecoverable data as lost, and take a full
+    backup.
 
-    Run it on a host that makes the backups. Files come from that host, from older versions in an S3 bucket, and from --copy.
-    Whole backups come from the other repositories in backstay.toml, which needs --identity. The command names everything that it
-    would write off, and asks first. It destroys nothing: a replaced file stays in the folder `quarantine`, and a lost backup is
-    only marked for deletion.
+    Run this command on a host that takes backups. Replacement files are taken from that host, from older object versions in an S3
+    bucket, and from --copy. With --identity, entire backups can also be recovered from the other repositories in backstay.toml.
+    Before recording anything as lost, the command lists it and asks for confirmation. It does not destroy any data: replaced files
+    are kept in the `quarantine` directory, and lost backups are only marked for deletion.
 
-    The exit status is 4 if damage is left, and 3 if a new backup could not be made, the next one would fail, or etcd has lost data.
+    The exit status is 4 if some corruption remains. It is 3 if a new backup could not be taken, if the next backup would fail, or
+    if etcd has lost data.
     """
     if upgrade_format:
         if copies or source or cluster or versions_checked:
             raise errors.Usage(
                 "--upgrade-format cannot be combined with --copy, --from, --cluster or --versions-checked",
-                next_step="repair the repository first, and then switch its format",
+                next_step="repair the repository first and then upgrade its format",
             )
         switch_format(call, root_key)
         return ExitStatus.OK
     if root_key is not None:
-        raise errors.Usage("--root-key is only for --upgrade-format", next_step="for a repair, leave it out")
+        raise errors.Usage(
+            "--root-key can only be used with --upgrade-format", next_step="omit it to repair the repository"
+        )
     if cluster:
         require_cluster(cluster)
     request = BackupRequest(
@@ -109,7 +116,7 @@ def command(
             _warn_before_write_off(call, planned, versions_checked=versions_checked)
         repair = Repair(planned, request, call.access, call.reporting, progress)
         if not call.dry_run:
-            repair.run(lambda: call.confirm(f"{_plan_text(planned)}\n\nGo on, and accept these losses?"))
+            repair.run(lambda: call.confirm(f"{_plan_text(planned)}\n\nAccept this data loss and continue?"))
     result = repair.result
     call.show(_as_data(planned, result, is_done=not call.dry_run), lambda: _as_text(planned, result, call))
     for warning in (*result.warnings, *result.left):
@@ -127,17 +134,18 @@ def _location_of(text: str, call: RepositoryCall) -> str:
 def _warn_before_write_off(call: RepositoryCall, planned: PlannedRepair, *, versions_checked: bool) -> None:
     if planned.hides_versions and not versions_checked:
         raise errors.ObjectMissing(
-            "files are lost, but the storage may still have them as older versions, so nothing was changed",
+            "no changes were made, because the storage backend may still have older versions of the missing files",
             where=planned.repository.store.location,
-            why=f"backstay cannot list the versions in this storage. It would do this:\n\n{_plan_text(planned)}",
-            next_step="bring the files back with the storage's own tools, or in S3 allow s3:ListBucketVersions and "
-            "s3:GetObjectVersion, and run the command again. If the storage does not have them, add --versions-checked",
+            why="backstay cannot list object versions in this storage backend. The repair would do the following:\n\n"
+            f"{_plan_text(planned)}",
+            next_step="restore the files with the storage provider's tools, or on S3 grant s3:ListBucketVersions and "
+            "s3:GetObjectVersion, and then run the command again. If no older versions exist, add --versions-checked",
         )
     lost = {point.id for point in planned.plan.write_off}
     for hold in () if planned.plan.lost_holds else read_holds(planned.repository):
         if hold.is_active(call.now()) and (held := sorted(lost.intersection(hold.points))):
             call.reporting.warn(
-                f"the hold {hold.id} ({escaped(hold.reason)}) is on backups that are lost: {', '.join(held)}"
+                f"hold {hold.id} ({escaped(hold.reason)}) protects backups that have been lost: {', '.join(held)}"
             )
 
 
@@ -165,15 +173,17 @@ def _plan_text(planned: PlannedRepair) -> str:
     holds: list[str] = [advice("{}; see `backstay hold list REPO`", name) for name in plan.lost_holds]
     sections = {
         "Replace these files": [f"{name}, from {store.location}" for name, store in sorted(plan.copy.items())],
-        "Encrypt these key files again": sorted(plan.new_slots),
-        f"Move these files to {object_names.QUARANTINE}, because others have the same data": list(plan.quarantine),
-        "Bring back these backups, whose files exist again": list(map(_backup_text, plan.bring_back)),
-        "Write off these files": [*map(str, plan.losses.manifests), *sorted(plan.losses.files)],
-        "Write off these backups": list(map(_backup_text, plan.write_off)),
-        "Keep these backups without their older revisions": list(map(_backup_text, plan.drop_history)),
-        "Accept a gap in the archive after these backups": sorted(plan.losses.archives),
-        "Protect all backups, in place of these damaged holds": holds,
-        "Take these backups from other repositories": [
+        "Re-encrypt these key files": sorted(plan.new_slots),
+        f"Move these files to {object_names.QUARANTINE}, because other files contain the same data": list(
+            plan.quarantine
+        ),
+        "Reinstate these backups, whose files are available again": list(map(_backup_text, plan.bring_back)),
+        "Record these files as lost": [*map(str, plan.losses.manifests), *sorted(plan.losses.files)],
+        "Record these backups as lost": list(map(_backup_text, plan.write_off)),
+        "Keep these backups without their revision history": list(map(_backup_text, plan.drop_history)),
+        "Accept a gap in the change archive after these backups": sorted(plan.losses.archives),
+        "Protect all backups, because these holds are corrupt": holds,
+        "Copy these backups from other repositories": [
             f"{_backup_text(transfer.point)}, from {transfer.name}" for transfer in planned.transfers
         ],
     }
@@ -187,13 +197,13 @@ def _backup_text(point: Manifest) -> str:
 def _as_text(planned: PlannedRepair, result: RepairResult, call: RepositoryCall) -> str:
     plan = _plan_text(planned)
     if result.left:
-        ending = "Damage is left."
+        ending = "Some corruption could not be repaired."
     elif not plan:
-        ending = "Every file was read, and nothing needs a repair."
+        ending = "All files were read, and no repairs are needed."
     elif call.dry_run:
-        ending = "Nothing was changed."
+        ending = "No changes were made."
     else:
-        ending = "The repository is repaired."
+        ending = "The repository has been repaired."
     if result.full_backup is not None:
         ending += f" The new full backup is {result.full_backup.id}."
     was_shown = planned.plan.loses_data and not call.yes and not call.dry_run

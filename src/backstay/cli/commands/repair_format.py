@@ -23,11 +23,13 @@ def switch_format(call: RepositoryCall, root_key: Path | None) -> None:
         if is_change:
             if root is None:
                 raise errors.Usage(
-                    "to switch the format, you need the root key",
-                    next_step="add --root-key FILE, with the recovery kit of this repository; --dry-run shows the plan "
-                    "without it",
+                    "the root key is required to upgrade the repository format",
+                    next_step="add --root-key FILE, where FILE is this repository's recovery kit; --dry-run shows "
+                    "the plan without it",
                 )
-            call.confirm(f"{_plan_text(plan)}\n\nAre all these hosts upgraded, so that the format can be switched?")
+            call.confirm(
+                f"{_plan_text(plan)}\n\nHave all of these hosts been upgraded, so that the format can be changed?"
+            )
             upgrade_format(opened, root, call.access)
     call.show(_as_data(plan, is_change=is_change), lambda: _as_text(plan, call))
 
@@ -43,20 +45,18 @@ def _as_data(plan: FormatUpgrade, *, is_change: bool) -> dict[str, Plain]:
 def _plan_text(plan: FormatUpgrade) -> str:
     rows = [(writer.label, f"{last:%Y-%m-%d %H:%M} UTC" if last else "none") for writer, last in plan.hosts]
     return (
-        f"Switch this repository from format {plan.before} to format {plan.after}:\n  {plan.location}\n"
-        "This adds one small file, and rewrites no backup. It cannot be undone.\n\n"
-        "backstay 0.7.0 and earlier then make no backup here, and restore none.\n"
-        "These hosts write to the repository, and need a later release:\n\n"
-        f"{columns(('HOST', 'LAST BACKUP'), rows)}\n\n"
-        "So does every machine or image that only restores or copies it.\n"
-        "A running service keeps its old release until you restart it."
+        f"Upgrade this repository from format {plan.before} to format {plan.after}:\n  {plan.location}\nThis adds one "
+        "small file and does not rewrite backups. It cannot be undone.\n\nbackstay 0.7.0 and earlier will not be able "
+        "to take or restore backups here.\nThese hosts write to the repository and need a newer version:\n\n"
+        f"{columns(('HOST', 'LAST BACKUP'), rows)}\n\nAlso upgrade every machine or image that restores from it or "
+        "copies it.\nA running service keeps using the old version until you restart it."
     )
 
 
 def _as_text(plan: FormatUpgrade, call: RepositoryCall) -> str:
     if not plan.is_needed:
-        return f"The repository already has format {plan.before}. Nothing was changed."
+        return f"The repository already uses format {plan.before}. No changes were made."
     if call.dry_run:
-        return f"{_plan_text(plan)}\n\nNothing was changed."
-    ending = f"The repository now has format {plan.after}."
+        return f"{_plan_text(plan)}\n\nNo changes were made."
+    ending = f"The repository now uses format {plan.after}."
     return f"{_plan_text(plan)}\n\n{ending}" if call.yes else ending

@@ -37,37 +37,37 @@ lazy from backstay.console.report_page import report_page
     default="90d",
     show_default=True,
     metavar="PERIOD|DATE",
-    help="Where the report begins: a time before its end, such as 90d or 1y, or a date in UTC.",
+    help="The start of the reporting period: a duration before its end, such as 90d or 1y, or a date in UTC.",
 )
 @click.option(
     "--until",
     default="",
     metavar="PERIOD|DATE",
-    help="Where the report ends: a time ago, or a date in UTC, whose whole day is included. Default: now.",
+    help="The end of the reporting period: a duration before now, or a date in UTC (inclusive). Default: now.",
 )
-@click.option("--cluster", default="", metavar="NAME", help="Only this cluster.")
+@click.option("--cluster", default="", metavar="NAME", help="Report only on this cluster.")
 @click.option(
     "--html",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="Also write the report to FILE as a web page, to be printed or filed.",
+    help="Also write the report to FILE as an HTML page, for printing or archiving.",
 )
 @click.argument("repository", required=False, default="", metavar="[REPO]")
 def command(call: RepositoryCall, *, since: str, until: str, cluster: str, html: Path | None) -> int:
-    """Compare what backstay.toml has promised (RPO, RTO, copies, retention) with what has happened, and list every gap, failed
-    drill, loss of data and recovery. The report also shows who could read the backups and when, and every key change, move, object
-    restore, silence and defragmentation.
+    """Compare the objectives in backstay.toml (RPO, RTO, repositories, retention) with the actual backup history, and list every
+    gap, failed restore test, data loss and recovery. The report also shows who had access to the backups and when, and every key
+    change, repository move, object restore, silence and defragmentation.
 
-    The report comes from the signed record in the repositories, which outlives the backups. It needs no key. Time without a record
-    is called unknown. -v lists every entry of the record. --config also takes a directory of configurations. With REPO, the command
-    reports on the clusters in that repository.
+    The report is built from the signed records in the repositories, which are kept after the backups expire, and does not require a
+    private key. Periods without records are reported as unknown. Use -v to list every record. --config also accepts a directory of
+    configuration files. If REPO is given, the report covers the clusters in that repository.
 
-    The exit status is that of `backstay status`: it tells of the present, and not of the past.
+    The exit status is the same as for `backstay status`: it reflects the current state, not the reporting period.
     """
     now = call.now()
     for text in (since, until):
         if re.fullmatch(r"\d+m", text):
-            call.reporting.note(f"`{text}` means minutes; for months, write `{text}o`")
+            call.reporting.note(f"`{text}` means minutes; for months, use `{text}o`")
     end = _time_before(until, "--until", now) if until else None
     last, limit = (now, "in the past") if end is None or end > now else (end, "before --until")
     period = ReportPeriod(_time_before(since, "--since", last, limit), end)
@@ -84,14 +84,16 @@ def command(call: RepositoryCall, *, since: str, until: str, cluster: str, html:
 
 def _time_before(text: str, option: str, end: datetime, limit: str = "in the past") -> datetime:
     """The time that `option` names; a period counts back from `end`, and a date must be before it. Raises `Usage`."""
-    next_step = "write a period such as 90d, 6mo or 1y, or a date such as 2026-01-01"
+    next_step = "specify a duration such as 90d, 6mo or 1y, or a date such as 2026-01-01"
     try:
         return end - Period.parse(text).length
     except ValueError, OverflowError:
         try:
             time = given_time(text, option)
         except errors.Usage as problem:
-            raise errors.Usage(f"`{text}` is not a period or a date", where=option, next_step=next_step) from problem
+            raise errors.Usage(
+                f"`{text}` is not a valid duration or date", where=option, next_step=next_step
+            ) from problem
     if time >= end:
         raise errors.Usage(f"`{text}` is not {limit}", where=option, next_step=next_step)
     return given_time(text, option, is_end=option == "--until")

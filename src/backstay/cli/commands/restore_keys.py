@@ -31,9 +31,9 @@ lazy from backstay.jobs.backup.audit_record import clusters_of_etcd, record_acti
 
 _MOST_NAMED = 10
 _REASONS = {
-    KeyAction.KEEP: "as in the backup",
-    KeyAction.LEAVE: "their leases have ended, so their owners are gone",
-    KeyAction.CONFLICT: "different now: they stay, unless you add --overwrite KEY",
+    KeyAction.KEEP: "identical to the backup",
+    KeyAction.LEAVE: "their leases have expired or been revoked",
+    KeyAction.CONFLICT: "changed since the backup; kept unless you add --overwrite KEY",
 }
 
 
@@ -53,21 +53,23 @@ _REASONS = {
     "--rev",
     type=click.IntRange(min=0),
     default=0,
-    help="Restore the keys as they were at this revision of SOURCE; 0 is the newest revision.",
+    help="Restore the keys as of this revision of SOURCE; 0 means the latest.",
 )
-@click.option("--prefix", multiple=True, metavar="PREFIX", help="Restore all keys that begin with PREFIX; repeatable.")
+@click.option(
+    "--prefix", multiple=True, metavar="PREFIX", help="Restore all keys that start with PREFIX; may be repeated."
+)
 @click.option(
     "--overwrite",
     multiple=True,
     metavar="KEY",
-    help="Replace KEY in the running etcd if its value differs from the one in SOURCE; repeatable.",
+    help="Overwrite KEY in the running etcd if its value differs from the value in SOURCE; may be repeated.",
 )
 @click.option(
     "--encryption-config",
     multiple=True,
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="The key file with which `backstay serve` encrypted the values in SOURCE; repeatable.",
+    help="The key file that `backstay serve` used to encrypt the values in SOURCE; may be repeated.",
 )
 @source_argument()
 @click.argument("keys", metavar="[KEY]...", nargs=-1)
@@ -82,21 +84,23 @@ def command(
     encryption_config: tuple[Path, ...],
     sources: Sources,
 ) -> None:
-    """Restore deleted keys from SOURCE into a running etcd. --endpoints and the other connection options choose that etcd.
+    """Restore deleted keys from SOURCE into a running etcd. Use --endpoints and the other connection options to select the target
+    etcd.
 
-    Unless SOURCE is a file or --at selects a state, each missing key gets its last value from etcd's own history, the archive
-    or the backups. For a prefix, the command uses the state before the deletion of the keys that are now missing. If there are
-    several such deletions, or with --overwrite, it asks; --yes then stops and prints the --at of each state.
+    Unless SOURCE is a file or --at selects a restore point, each missing key is restored to its last value, taken from etcd's
+    revision history, the change archive or the backups. For a prefix, the command restores from the point just before the missing
+    keys were deleted. If there were several deletions, or if --overwrite is given, it prompts you to choose a restore point; with
+    --yes, it exits instead and prints the --at value for each candidate.
 
-    An existing key that differs from the backup is not changed, and the exit status is 3; to replace such a key, name it with
-    --overwrite. A key that somebody writes in the meantime is never overwritten. Keys of Kubernetes are refused.
+    Existing keys that differ from the backup are left unchanged, and the exit status is then 3; to replace one, specify it with
+    --overwrite. A key that another client writes during the restore is never overwritten. Kubernetes keys are rejected.
 
-    For Kubernetes objects, use `backstay kube restore`; for a whole etcd, `backstay recover`.
+    To restore Kubernetes objects, use `backstay kube restore`; to restore an entire etcd cluster, use `backstay recover`.
     """
     if not keys and not prefix:
         raise errors.Usage(
-            "no keys to restore were specified",
-            next_step="add the names of keys, or --prefix PREFIX for all keys that begin with PREFIX",
+            "you must specify which keys to restore",
+            next_step="list the keys as arguments, or use --prefix PREFIX to restore all keys that start with PREFIX",
         )
     wanted = WantedKeys(
         names=tuple(map(key_bytes, keys)),
@@ -137,18 +141,18 @@ def command(
             else f"{len(conflicts)} keys were not restored, because their values in the running etcd differ from "
             "the backup",
             why="not restored: " + ", ".join(conflicts[:_MOST_NAMED]) + more,
-            next_step="to replace the value in the running etcd, repeat the command with --overwrite KEY for "
-            "each of these keys",
+            next_step="to replace the values in the running etcd, rerun the command with --overwrite KEY for each of "
+            "these keys",
         )
     named = {*wanted.names, *wanted.overwrite}
     if left := [key_text(step.key) for step in steps if step.action is KeyAction.LEAVE and step.key in named]:
         raise errors.RestoreRefused(
-            f"{counted(len(left), 'key was', 'keys were')} not restored, because the etcd lease of each has expired or was "
-            "revoked",
+            f"{counted(len(left), 'key was', 'keys were')} not restored, because the attached etcd lease has expired "
+            "or been revoked",
             why="not restored: " + ", ".join(left[:_MOST_NAMED]),
             next_step=advice(
-                "the program that held the lease normally writes such a key again. To see the old value, run "
-                "`backstay get SOURCE KEY --history`, and add any --at or --revision that you gave here"
+                "the application that held the lease normally recreates the key. To see the old value, run `backstay "
+                "get SOURCE KEY --history` with the same --at or --revision option, if you used one"
             ),
         )
 
@@ -184,7 +188,7 @@ def _plain(steps: Sequence[KeyStep]) -> dict[str, Plain]:
 
 def _result(steps: Sequence[KeyStep], written: int) -> str:
     left = sum(step.action is KeyAction.LEAVE for step in steps)
-    return f"{counted(written, 'key')} restored" + (f"; {left} left out: {_REASONS[KeyAction.LEAVE]}" if left else "")
+    return f"{counted(written, 'key')} restored" + (f"; {left} skipped: {_REASONS[KeyAction.LEAVE]}" if left else "")
 
 
 def _text(steps: Sequence[KeyStep]) -> str:
@@ -196,7 +200,7 @@ def _text(steps: Sequence[KeyStep]) -> str:
             continue
         size = size_text(sum(step.size for step in found))
         reason = f", {_REASONS[action]}" if action in _REASONS else ""
-        lines.append(f"{action.value.upper():<10} {counted(len(found), 'key')} of {size}{reason}")
+        lines.append(f"{action.value.upper():<10} {counted(len(found), 'key')} ({size}){reason}")
         if action is not KeyAction.KEEP:
             lines += [f"  {printable(key_text(step.key))}" for step in found[:_MOST_NAMED]]
             lines += [f"  and {len(found) - _MOST_NAMED} more"] * (len(found) > _MOST_NAMED)

@@ -39,16 +39,18 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
     "since",
     multiple=True,
     metavar="BACKUP",
-    help="The id of the first backup that is no longer trusted. Ids have the form SERIES-NUMBER; if the host wrote several "
-    "series, repeat the option for each.",
+    help="The ID of the first backup that should no longer be trusted. IDs have the form SERIES-NUMBER; if the host "
+    "wrote several series, repeat the option for each.",
 )
 @copies_argument(most_following=1)
 @click.argument("writer")
 def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_key: tuple[Path, ...]) -> int:
-    """Stop trusting a host, in every copy or only in REPO. WRITER is its name, or its key. What the host has stored so far stays
-    valid, unless you add --from BACKUP. With that option, you lose BACKUP, WRITER's later backups, and the changes that only WRITER
-    has archived. The files stay as evidence. Backups of other hosts stay valid. Use --dry-run first: it lists the backups that you
-    could no longer restore, and the periods of the archive. The exit status is 3 if a copy was left out.
+    """Revoke a host's signing key in every repository, or only in REPO. WRITER is the host's name or key. The exit status is 3 if a
+    repository was skipped.
+
+    The host's existing backups remain valid unless you specify --from BACKUP. That option invalidates BACKUP, all later backups
+    from WRITER, and any changes that only WRITER has archived; the files are kept as evidence. Backups from other hosts are not
+    affected. Use --dry-run first to list the backups and the archived periods that you would no longer be able to restore.
     """
     copies = call.all_copies()
     _first_revoked(since)
@@ -76,7 +78,7 @@ def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_ke
         raise next(iter(copies.failures.values()), None) or _not_one_host(0, writer, known)
     for name in copies.repository_names:
         if name not in outcomes and name not in copies.failures:
-            call.reporting.warn(f"{name} has no host with the name or key `{writer}`, so nothing was changed there")
+            call.reporting.warn(f"{name} was not changed, because it has no host with the name or key `{writer}`")
     call.note_other_copies()
     return show_outcomes(call, copies, outcomes)
 
@@ -84,7 +86,7 @@ def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_ke
 def _not_one_host(count: int, wanted: str, known: Iterable[str]) -> errors.BackstayError:
     return errors.Usage(
         f"the repository has {f'{count} hosts' if count else 'no host'} with the name or key `{wanted}`",
-        next_step=f"give the name or key of one of these hosts: {', '.join(sorted(known))}",
+        next_step=f"specify the name or key of one of these hosts: {', '.join(sorted(known))}",
     )
 
 
@@ -109,7 +111,8 @@ def _id_in(place: RepositoryPlace, backup: Manifest, writer: str) -> str:
             return own.id
     command = suggest(OWN, "backstay revoke {} {} --from BACKUP --root-key KIT", place.name, writer)
     raise errors.PointNotFound(
-        f"it has no copy of {backup.id}", next_step=f"name its first suspect backup with `{command}`"
+        f"the repository does not contain a copy of {backup.id}",
+        next_step=f"specify the first suspect backup in that repository with `{command}`",
     )
 
 
@@ -119,13 +122,13 @@ def _first_revoked(since: Iterable[str]) -> dict[str, int]:
         found = _POINT.fullmatch(text)
         if found is None or found[1] in positions:
             raise errors.Usage(
-                f"`{text}` is not the full id of a backup"
+                f"`{text}` is not a full backup ID"
                 if found is None
-                else f"--from was given twice for ids that begin with {found[1]}",
+                else f"--from was given twice for IDs that start with {found[1]}",
                 where="--from",
-                next_step=advice("copy the full id from `backstay list REPO`")
+                next_step=advice("copy the full ID from `backstay list REPO`")
                 if found is None
-                else "with --from, give only the id of the oldest of these backups",
+                else "pass only the ID of the oldest of these backups to --from",
             )
         positions[found[1]] = int(found[2])
     return positions
@@ -149,10 +152,10 @@ def _revoked_text(plan: Revocation, loss: ArchiveLoss, dry_run: bool) -> str:
         rows = [(point.id, time_plain(point.time), point.cluster) for point in plan.ignored]
         parts.append(columns(("BACKUP", "TIME", "CLUSTER"), rows))
     if loss.spans:
-        parts += ["The archive loses these times, or a part of them:", spans_table(loss.spans)]
+        parts += ["All or part of these periods will be lost from the change archive:", spans_table(loss.spans)]
     if not loss.is_known:
         parts.append(
-            f"The archive loses all changes that {plan.writer.label} has stored, unless a trusted backup includes them. "
-            "To see the times, add --identity FILE to a dry run."
+            f"All changes archived by {plan.writer.label} will be lost, unless a trusted backup includes them. To see "
+            "the affected periods, use --dry-run with --identity FILE."
         )
     return "\n\n".join(parts)

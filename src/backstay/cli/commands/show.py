@@ -23,9 +23,9 @@ from backstay.text.values import size_text
 @at_option
 @cluster_option
 def show(call: RepositoryCall, *, at: str, cluster: str) -> None:
-    """Show one backup of REPO: what it holds, where it comes from, and how it was checked.
+    """Show the details of a backup in REPO: what it contains, where it was taken, and how it was verified.
 
-    -v adds its hashes, the files of REPO that it needs, and the certificates and settings that were stored with it.
+    Use -v to also show its hashes, the repository files that it depends on, and the control-plane files stored with it.
     """
     with call.opened() as opened:
         points = read_catalogue(opened).require_sound().of_cluster(cluster)
@@ -41,7 +41,7 @@ def show(call: RepositoryCall, *, at: str, cluster: str) -> None:
     if companions is not None:
         files = [companion_plain(file) for file in companions.files]
         data["companions"] = {"recipients": [*companions.recipients], "files": files}
-        rows.append(("Also has", f"{counted(len(files), 'file')} of certificates and configuration"))
+        rows.append(("Includes", f"{counted(len(files), 'control-plane file')} (certificates and configuration)"))
 
     def text() -> str:
         parts = [pairs([*rows, ("Checked", checked)])]
@@ -49,7 +49,7 @@ def show(call: RepositoryCall, *, at: str, cluster: str) -> None:
             runs = [(run.kind.label, size_text(run.size), run.name) for run in point.runs]
             parts.append(columns(("CLASS", "SIZE", "OBJECT"), runs))
             if companions is not None:
-                who = f" (contents for {', '.join(companions.recipients)})" if companions.recipients else ""
+                who = f" (encrypted to {', '.join(companions.recipients)})" if companions.recipients else ""
                 parts += [f"Companions{who}:", companions_table(companions.files)]
         return "\n\n".join(parts)
 

@@ -33,21 +33,25 @@ _LONGEST_REASON = 200
     """,
     changes=True,
 )
-@click.option("--for", "length", default="", metavar="PERIOD", help="How long the silence lasts, at most 24h.")
+@click.option("--for", "length", default="", metavar="PERIOD", help="The duration of the silence, up to 24h.")
 @click.option(
-    "--reason", default="", metavar="TEXT", help="Why alerts are muted. Anyone who can read the storage can read this."
+    "--reason",
+    default="",
+    metavar="TEXT",
+    help="The reason for muting alerts, which is visible to anyone with read access to the storage.",
 )
 @switch_option("--end", help="End the silence now.")
-@click.option("--cluster", default="", metavar="NAME", help="The cluster, if backstay.toml has several.")
+@click.option("--cluster", default="", metavar="NAME", help="The cluster to use, if backstay.toml defines several.")
 @repository_options
 def command(call: Call, *, length: str, reason: str, end: bool, cluster: str, access: Access) -> ExitStatus:
-    """Mute the availability alerts of a cluster during planned maintenance, on all its hosts and in the shipped Prometheus rules.
+    """Mute a cluster's availability alerts during planned maintenance, on all of its hosts and in the bundled Prometheus rules.
 
-    Backups continue. Data loss, deleted namespaces, storage failures and an exceeded RPO are still alerted, and open alerts stay
-    open. A problem that outlasts the silence is alerted when it ends. A new silence replaces the previous one.
+    Backups continue during a silence. Alerts are still sent for data loss, deleted namespaces, storage failures and an exceeded
+    RPO, and active alerts remain active. If a problem persists when the silence ends, an alert is sent then. A new silence replaces
+    the previous one.
 
-    The silence is a signed note in the repositories, so this host must be admitted. The exit status is 3 if a repository did not
-    accept the note. An external heartbeat check, such as Healthchecks, must be paused separately.
+    The silence is stored as a signed note in the repositories, so this host must be admitted to them. The exit status is 3 if the
+    note could not be stored in a repository. External heartbeat checks, such as Healthchecks, must be paused separately.
     """
     duration = _duration(length, reason, end=end)
     file = access.configuration_file()
@@ -61,11 +65,11 @@ def command(call: Call, *, length: str, reason: str, end: bool, cluster: str, ac
     else:
         result = set_silence(configuration, chosen, silence, access, call.reporting)
     for name, problem in result.failures.items():
-        call.reporting.warn(f"{name} does not have the note: {problem}", code=problem.kind.code)
+        call.reporting.warn(f"the silence could not be recorded in {name}: {problem}", code=problem.kind.code)
     for name in result.misdated_in:
         call.reporting.warn(
-            f"the clocks of this host and of the storage of {name} differ by more than 5 minutes, so the other hosts and "
-            "Prometheus may ignore the note or apply it at the wrong time; correct the clock, and run the command again",
+            f"this host's clock differs from the storage clock of {name} by more than 5 minutes, so other hosts and "
+            "Prometheus may ignore the silence or apply it at the wrong time; correct the clock and run the command again",
             code=STORE_CLOCK_DIFFERS.code,
         )
     plain = {
@@ -83,11 +87,11 @@ def _duration(length: str, reason: str, *, end: bool) -> timedelta:
     """Return the length of the new silence, which is zero with --end. Raises `Usage`."""
     if end == bool(length):
         raise errors.Usage(
-            "specify either --for to begin a silence, or --end to end it",
+            "specify either --for to start a silence or --end to end it",
             next_step="for example, add --for 2h --reason upgrade",
         )
     if len(reason) > _LONGEST_REASON or not reason.isprintable() or not (end or reason.strip()):
-        raise errors.Usage(f"--reason must be one line of 1 to {_LONGEST_REASON} characters")
+        raise errors.Usage(f"--reason must be a single line of 1 to {_LONGEST_REASON} characters")
     if end:
         return timedelta()
     try:
@@ -96,9 +100,9 @@ def _duration(length: str, reason: str, *, end: bool) -> timedelta:
         raise errors.Usage(problem.reason, where="--for", next_step=problem.hint) from problem
     if seconds is None or seconds > LONGEST.total_seconds():
         raise errors.Usage(
-            "a silence lasts at most 24 hours",
+            "a silence cannot last longer than 24 hours",
             where="--for",
-            next_step="set another one if the maintenance takes longer",
+            next_step="start another silence if the maintenance takes longer",
         )
     return timedelta(seconds=seconds)
 
@@ -107,11 +111,14 @@ def _text(name: str, result: SilenceResult, typed_cluster: str, *, is_dry_run: b
     until = result.silence.until
     if until == result.silence.time:
         verb = "would end" if is_dry_run else "has ended"
-        return paragraph(f"Any silence of {name} {verb}. The next run alerts the problems that remain.")
+        return paragraph(
+            f"Any active silence for {name} {verb}. The next run will send alerts for any remaining problems."
+        )
     end = suggest(OWN, "sudo backstay silence --end{}", options("--cluster", [typed_cluster] if typed_cluster else []))
     sentences = (
-        f"The availability alerts of {name} {'would be' if is_dry_run else 'are'} muted until {moment(until)} "
-        f"(noted in {enumerated(result.stored)}). Backups continue, and data loss and an exceeded RPO are still alerted.",
+        f"Availability alerts for {name} {'would be' if is_dry_run else 'are'} muted until {moment(until)} (recorded "
+        f"in {enumerated(result.stored)}). Backups continue, and alerts are still sent for data loss or an exceeded "
+        "RPO.",
         "If you use an external heartbeat check, pause it separately.",
     )
     return "\n".join((*map(paragraph, sentences), f"To end the silence early, run `{end}`"))

@@ -30,26 +30,26 @@ lazy from backstay.jobs.status.configured import configured_statuses
     backstay status --config clusters/    # every configuration in a directory
     """
 )
-@click.option("--cluster", default="", metavar="NAME", help="Only this cluster.")
+@click.option("--cluster", default="", metavar="NAME", help="Show only this cluster.")
 @hosts_option
 @click.option(
     "--scale",
     type=click.FloatRange(1),
     default=1.0,
     hidden=True,
-    help="For demonstrations: time runs this many times faster.",
+    help="Speed up the clock by this factor, for demonstrations.",
 )
 @click.option(
     "--html",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="Also write this status to FILE as a web page.",
+    help="Also write the status to FILE as an HTML page.",
 )
 @click.option(
     "--metrics-file",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="Also write this status to FILE as metrics for node_exporter, on a host that watches many clusters.",
+    help="Also write the status to FILE as node_exporter metrics, for use on a host that monitors many clusters.",
 )
 @click.argument("repository", required=False, default="", metavar="[REPO]")
 def command(
@@ -61,23 +61,23 @@ def command(
     html: Path | None,
     metrics_file: Path | None,
 ) -> int:
-    """Show whether the backups of each cluster in backstay.toml are recent, and tested.
+    """Show whether the backups of each cluster in backstay.toml are up to date and have been tested.
 
-    The first line says OK, or what is wrong. Then follow how much would be lost now (RPO), how long the last drill took (RTO),
-    and the state of each repository. -v adds advice, and the next step for every problem.
-    With REPO, it shows the clusters in that repository, or directory of plain files; those that backstay.toml lacks have the RPO
-    that their last run recorded.
-    --config also takes a directory of configurations. Of several clusters, the worst comes first.
-    With --hosts, it asks each host, because only a host knows its own runs and its own member.
+    The first line reports OK or describes the problem. It is followed by the amount of data currently at risk (RPO), the duration
+    of the last restore test (RTO), and the state of each repository. Use -v to show recommendations and the next step for every
+    problem. If REPO is given, the command shows the clusters in that repository or directory of plain files; clusters that are not
+    in backstay.toml are checked against the RPO recorded by their last run. --config also accepts a directory of configuration
+    files. Multiple clusters are sorted by severity, worst first. With --hosts, the command queries each host, because run results
+    and the state of the local etcd member are available only on the host itself.
 
-    The command reads the repositories, so it works on any host that reaches them. The exit status is that of the worst
-    problem: 6 for a forged or replaced repository, 4 for a failed verification, 5 for a missed RPO or RTO or no backup at all,
-    8 if no repository answers, and 3 for smaller problems. Problems of etcd itself and undelivered alerts are shown, but do not
-    change the exit status.
+    The command reads the repositories, so it works on any host that can access them. The exit status reflects the most severe
+    problem: 6 for a forged or replaced repository, 4 for a failed verification, 5 if the RPO or RTO is exceeded or there are no
+    backups, 8 if no repository is reachable, and 3 for minor problems. Problems with etcd itself and undelivered alerts are shown
+    but do not affect the exit status.
 
-    `backstay report` shows the past.
+    To see the backup history, use `backstay report`.
 
-    For the health of etcd itself, use `backstay doctor`; for a snapshot file, `backstay snapshot status`.
+    To check the health of etcd itself, use `backstay doctor`; to inspect a snapshot file, use `backstay snapshot status`.
     """
     if host_names is not None:
         return show_hosts(call, host_names, cluster)

@@ -39,7 +39,9 @@ def read_status(session: Session, name: str, cluster: str, verbose: bool) -> Hos
     """Runs on the host: `status` with its backstay.toml. Changes nothing."""
     file = session.host.path(SYSTEM_CONFIGURATION)
     if not file_status.exists(file):
-        return HostStatus(host=name, problem="no set-up, no timer", exit_status=ExitStatus.WARNINGS, has_setup=False)
+        return HostStatus(
+            host=name, problem="not configured; no backup timer", exit_status=ExitStatus.WARNINGS, has_setup=False
+        )
     statuses = configured_statuses([file], cluster, 1.0, Access.from_arguments((), session.environment), session)
     return HostStatus(
         host=name,
@@ -60,7 +62,7 @@ def show_hosts(call: Call, host_names: str, cluster: str) -> int:
     rows = [_row_of(name, answers[name]) for name in hosts.names]
     if not any(row.has_setup for row in rows):
         raise errors.ConfigurationNotFound(
-            f"none of these hosts has {SYSTEM_CONFIGURATION}", where=", ".join(hosts.names)
+            f"{SYSTEM_CONFIGURATION} was not found on any of these hosts", where=", ".join(hosts.names)
         )
     data = [{"host": row.host, "problem": row.problem or None, "clusters": json.loads(row.clusters)} for row in rows]
     call.show(data, lambda: _text(rows, hosts.option, verbose=verbose))
@@ -81,11 +83,11 @@ def _text(rows: Sequence[HostStatus], hosts_option: Command, *, verbose: bool) -
     parts = [headline, table] if troubled else []
     if lacking := [row.host for row in rows if not row.has_setup]:
         deploy = suggest(OWN, "backstay deploy systemd {} --start", hosts_option)
-        parts.append(f"To let {enumerated(lacking)} take turns with the backups: {deploy}")
+        parts.append(f"To add {enumerated(lacking)} to the hosts that take backups, run: {deploy}")
     with_text = [row for row in rows if row.text]
     worst = [row for row in with_text if row.problem] or with_text
     if verbose or troubled:
         parts += [f"On {row.host}:\n{row.text}" for row in (with_text if verbose else worst[:1])]
     else:
-        parts += [worst[0].text, f"That is the view of {worst[0].host}. No host reports a problem."]
+        parts += [worst[0].text, f"Status as reported by {worst[0].host}. None of the hosts report a problem."]
     return "\n\n".join(parts)

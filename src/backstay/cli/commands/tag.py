@@ -25,12 +25,12 @@ from backstay.text.plural import enumerated
 @click.argument("point", metavar="BACKUP")
 @click.argument("tag")
 def add_tag(call: RepositoryCall, *, point: str, tag: str, cluster: str) -> int:
-    """Add the word TAG to a backup in every copy, or only in REPO, so that `--at TAG` finds it. BACKUP has any form that `--at`
-    accepts.
+    """Add TAG to a backup in every repository, or only in REPO, so that you can select it with `--at TAG`. BACKUP can be any value
+    that `--at` accepts.
 
-    Tags are not encrypted: everybody with access to the storage can read them. If several backups have the same tag, `--at` takes
-    the newest. A tag does not protect a backup from deletion: use `backstay hold add`. The exit status is 3 if a copy could not be
-    changed.
+    Tags are not encrypted, so anyone with access to the storage can read them. If several backups have the same tag, `--at` selects
+    the latest. A tag does not protect a backup from deletion; for that, use `backstay hold add`. The exit status is 3 if a
+    repository could not be updated.
     """
     require_tag(tag)
     copies = call.all_copies(cluster)
@@ -46,7 +46,7 @@ def add_tag(call: RepositoryCall, *, point: str, tag: str, cluster: str) -> int:
             "copies": copies_plain(backup, places),
             "changed": not call.dry_run,
         },
-        lambda: paragraph(f"{word} the backup of {moment(first.time)} as {tag}, in {enumerated(places)}."),
+        lambda: paragraph(f"{word} the backup from {moment(first.time)} as {tag} in {enumerated(places)}."),
     )
     again = suggest(OWN, "backstay tag {} {}", first.id, tag)
-    return warn_of_failures(copies, call.reporting, "did not get the tag", again=again)
+    return warn_of_failures(copies, call.reporting, "was not updated with the tag", again=again)

@@ -51,11 +51,11 @@ MEMBERS = click.IntRange(1, MOST_MEMBERS)
 _LEVELS = [*(str(level) for level in Level if level is not Level.NONE), DRILLED]
 _PROVEN = {
     "listed": "all files exist, but their contents were not read",
-    "intact": "every byte was read, and the checksums are right",
-    "authentic": "every byte was read and decrypted",
-    "coherent": "every byte was read and checked",
-    "rebuilt": "a test restore gave the saved data",
-    DRILLED: "a real etcd started, and had all data",
+    "intact": "all data was read and the checksums match",
+    "authentic": "all data was read and decrypted",
+    "coherent": "all data was read and verified",
+    "rebuilt": "a test restore matched the saved data",
+    DRILLED: "a real etcd started and returned all data",
 }
 _NEVER = datetime.min.replace(tzinfo=UTC)
 
@@ -70,7 +70,7 @@ class Subset(click.ParamType[str]):
             return value
         number, _, count = str(value).partition("/")
         if not (number.isdecimal() and count.isdecimal() and 1 <= int(number) <= int(count)):
-            self.fail(f"{value!r} is not a part such as 2/7", param, ctx)
+            self.fail(f"{value!r} is not a valid subset, such as 2/7", param, ctx)
         return int(number), int(count)
 
 
@@ -78,7 +78,7 @@ class Subset(click.ParamType[str]):
     examples="""
     backstay verify /mnt/backups --identity operator.key
     backstay verify /mnt/backups --all --level rebuilt --identity operator.key
-    backstay verify /backup/etcd    # each file in a folder of snapshots
+    backstay verify /backup/etcd    # every file in a directory of snapshots
     backstay verify s3://bucket/etcd --all --level intact
     backstay verify /mnt/backups --level drilled --etcd /opt/etcd/etcd --identity operator.key
     """
@@ -88,37 +88,41 @@ class Subset(click.ParamType[str]):
     type=click.Choice(_LEVELS),
     default=str(Level.COHERENT),
     show_default=True,
-    help="How thoroughly to verify; each level includes the levels before it.",
+    help="How thoroughly to verify; each level includes all lower levels.",
 )
 @at_option
 @click.option("--all", "every", is_flag=True, help="Verify all backups instead of one.")
 @cluster_option
 @click.option(
-    "--subset", type=Subset(), metavar="N/T", help="With --all: verify only part N of T equal parts, such as 2/7."
+    "--subset",
+    type=Subset(),
+    metavar="N/T",
+    help="With --all, split the backups into T equal parts and verify only part N, for example 2/7.",
 )
 @switch_option(
     "--record",
     default=True,
-    help="Store the result in the repository, if this host has a signing key. This is the default; --record=false turns it off.",
+    help="Store the result in the repository if this host has a signing key. Enabled by default; disable it with "
+    "--record=false.",
 )
 @click.option(
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program for the level `drilled`; by default that of this host, as for `drill`.",
+    help="The etcd binary for the `drilled` level. Default: this host's etcd, as for `drill`.",
 )
 @click.option(
     "--user",
     default="",
     metavar="NAME[:PASSWORD]",
-    help="For the level `drilled`: an etcd user with the role root; needed if the backup has authentication enabled.",
+    help="An etcd user with the root role, for the `drilled` level; required if the backup has authentication enabled.",
 )
 @click.option(
     "--members",
     type=MEMBERS,
     default=1,
     show_default=True,
-    help="For the level `drilled`: how many etcd members to start.",
+    help="The number of etcd members to start for the `drilled` level.",
 )
 def verify_backups(
     call: RepositoryCall,
@@ -133,18 +137,18 @@ def verify_backups(
     user: str,
     members: int,
 ) -> int:
-    """Verify backups of REPO up to a level. Each level includes the ones before.
+    """Verify the backups in REPO up to a given verification level. Each level includes all lower levels.
 
-    `listed`: the backup's files exist. `intact`: they are undamaged. `authentic`: they are signed and can be decrypted.
-    `coherent`: no revision is missing. `rebuilt`: a restore, which is not kept, gives the recorded hashes. `drilled`: a real etcd
-    starts on it. The first two levels need no --identity. --all begins with the backups whose last verification is the oldest.
-    The exit status is 4 if a backup does not reach the level, and 3 if a test was skipped because an identity or the etcd program
-    was missing.
+    The levels are `listed` (the backup's files exist), `intact` (they are not corrupt), `authentic` (they are signed and can be
+    decrypted), `coherent` (no revisions are missing), `rebuilt` (a temporary restore matches the recorded hashes) and `drilled` (a
+    real etcd starts on the restored data). The first two levels do not require --identity. With --all, the least recently verified
+    backups are checked first. The exit status is 4 if a backup fails verification, and 3 if a check was skipped because a private
+    key or the etcd binary was missing.
 
-    REPO may also be a snapshot file, or a folder of them. Then every file is verified; the exit status is 4 if one is
-    damaged, and 3 if one is unfinished, unreadable or of another cluster.
+    REPO can also be a snapshot file or a directory of snapshots. In that case every file is verified; the exit status is 4 if a
+    file is corrupt, and 3 if a file is incomplete, unreadable or from a different cluster.
 
-    A data directory is verified as with `backstay snapshot verify`. For a quick check without a key, use `backstay check`.
+    A data directory is verified as by `backstay snapshot verify`. For a quick check without a key, use `backstay check`.
     """
     wanted = Level.REBUILT if level == DRILLED else Level[level.upper()]
     if _is_local_source(call.location):
@@ -187,7 +191,7 @@ def verify_backups(
     _show(call, verified, level)
     failed = unstored not in ("", NO_KEY)
     if failed:
-        call.reporting.warn(f"the result of the verification was not stored in the repository: {unstored}")
+        call.reporting.warn(f"the verification result was not stored in the repository: {unstored}")
     severity = worst(verified.all_findings)
     if severity is Severity.ERROR:
         return ExitStatus.TAMPERED if catalogue.damage else ExitStatus.VERIFICATION_FAILED
@@ -215,8 +219,8 @@ def _other_copies(named: Named, verified: RepositoryVerification) -> list[Reposi
 
 def _unread_text(entry: RepositoryEntry) -> str:
     if entry.form is Form.PLAIN:
-        return f"The plain files in {entry.name} were not read."
-    return f"{entry.name} was not read. To verify it, run `{suggest(OWN, 'backstay verify {}', entry.name)}`."
+        return f"The plain files in {entry.name} were not verified."
+    return f"{entry.name} was not checked. To verify it, run `{suggest(OWN, 'backstay verify {}', entry.name)}`."
 
 
 def _is_local_source(location: str) -> bool:
@@ -228,14 +232,14 @@ def _is_local_source(location: str) -> bool:
 
 def _verify_files(call: RepositoryCall, level: str, at: str, cluster: str, subset: tuple[int, int] | None) -> int:
     path = Path(call.location)
-    kind = "a folder of snapshots"
+    kind = "a directory of snapshots"
     if not is_folder(path):
         kind = "a file" if file_status.is_file(path) else "a data directory"
     if level == DRILLED or at != "latest" or cluster or subset:
         raise errors.Usage(
-            f"`{call.location}` is {kind}, but --at, --cluster, --subset and the level `drilled` need a repository",
-            next_step="leave out these options to verify every file; "
-            f"`{suggest(OWN, 'backstay drill {}', call.location)}` starts a real etcd on the newest good one",
+            f"`{call.location}` is {kind}, but --at, --cluster, --subset and the `drilled` level require a repository",
+            next_step="omit these options to verify every file, or run "
+            f"`{suggest(OWN, 'backstay drill {}', call.location)}` to start a real etcd on the latest valid one",
         )
     if not is_folder(path):
         return verify_file(call, path, call.access.unpacking(), Level[level.upper()])
@@ -290,7 +294,7 @@ def _adds_to_verdict(finding: Finding) -> bool:
 
 def _verdict(verified: RepositoryVerification, wanted: str, place: str) -> str:
     points = verified.points
-    which = f"the backup of {moment(points[0].manifest.time)}" if len(points) == 1 else counted(len(points), "backup")
+    which = f"the backup from {moment(points[0].manifest.time)}" if len(points) == 1 else counted(len(points), "backup")
     if place:
         which += f" in {place}"
 
@@ -298,15 +302,15 @@ def _verdict(verified: RepositoryVerification, wanted: str, place: str) -> str:
         return which if count == len(points) else f"{count} of {which}"
 
     if damaged := sum(worst(point.findings) is Severity.ERROR for point in points):
-        return f"FAILED: there are errors in {part_of_them(damaged)}."
+        return f"FAILED: errors were found in {part_of_them(damaged)}."
     if worst(verified.findings) is Severity.ERROR:
-        return "FAILED: there are errors in the repository."
+        return "FAILED: errors were found in the repository."
     if not points:
         return "No backups yet."
     reached = min((point.level for point in points), key=rank)
-    proven = _PROVEN.get(reached, "nothing was proven")
+    proven = _PROVEN.get(reached, "no verification level was reached")
     if sealed := sum(any(finding.code == POINT_SEALED.code for finding in point.findings) for point in points):
-        return f"INCOMPLETE: no given key decrypts {part_of_them(sealed)}; {proven}.\nNEXT: {POINT_SEALED.remedy}"
+        return f"INCOMPLETE: none of the given keys can decrypt {part_of_them(sealed)}; {proven}.\nNEXT: {POINT_SEALED.remedy}"
     if rank(reached) < rank(wanted):
-        return f"INCOMPLETE: not every check of {which} could be made; {proven}."
+        return f"INCOMPLETE: some checks could not be run on {which}; {proven}."
     return f"No errors in {which}: {proven}."

@@ -13,15 +13,15 @@ from backstay.server.etcd_version import VERSION
     examples="""
     backstay version
     backstay version -o json | jq -r .implementation
-    # the same work by Python alone
+    # disable the Rust extension
     BACKSTAY_NATIVE=0 backstay version
     """
 )
 def version(call: Call) -> None:
-    """Print the versions of backstay and Python, and the etcd version that `backstay serve` reports.
+    """Print the backstay and Python versions, and the etcd version that `backstay serve` reports to clients.
 
-    The implementation is `native` when the Rust extension runs. It is `python` when everything runs in Python, which is
-    slower; the reason is printed too.
+    The implementation is shown as `native` if the Rust extension is in use, or as `python`, along with the reason, if backstay has
+    fallen back to the slower pure-Python code.
     """
     facts: dict[str, Plain] = {
         "version": backstay.__version__,

@@ -70,7 +70,10 @@ class RepositoryArgument(CompletedArgument):
         arguments, at = arguments_of(words), options_by_name(ctx.command.params).get("--at")
         if at is not None and 0 < len(arguments) <= 2 and _names_backup(ctx, words, arguments):
             if (other := value_of("--at", words)) is not None:
-                raise click.UsageError(f"you named two backups: `{arguments[-1]}`, and `{other}` with --at", ctx)
+                raise click.UsageError(
+                    f"two different backups were specified: `{arguments[-1]}` as an argument and `{other}` with --at",
+                    ctx,
+                )
             words = list(words)
             del words[max(index for index, word in enumerate(words) if word == arguments[-1])]
             words, arguments = [TypedOption(at, "--at", arguments[-1]), *words], arguments[:-1]
@@ -94,7 +97,7 @@ class CopiesArgument(CompletedArgument):
     def complete(self, ctx: click.Context, words: list[Word]) -> list[Word]:
         arguments = arguments_of(words)
         if arguments[:1] == [""]:  # or a script with an unset variable would change all copies
-            raise click.UsageError("The first argument is empty. Is a variable not set?", ctx)
+            raise click.UsageError("The first argument is empty. Is a shell variable unset?", ctx)
         if self._most_following is not None and len(arguments) > self._most_following:
             return words
         others = (other for other in ctx.command.params if other is not self)

@@ -30,7 +30,9 @@ def _file_of_repository(directory: str, words: list[Word], *, has_cluster_option
     step = advice("run the command once for each file, as in `{}`", example)
     if has_cluster_option:
         clusters = ", ".join(cluster for file in matches for cluster in configurations[file].clusters)
-        step = advice("add --cluster with one of {}, or specify one file, as in `{}`", clusters, example)
+        step = advice("add --cluster with one of {}, or specify a single file, as in `{}`", clusters, example)
     raise errors.Usage(
-        f"this command reads one configuration, but the directory has {len(matches)}", where=directory, next_step=step
+        f"this command requires a single configuration file, but the directory contains {len(matches)}",
+        where=directory,
+        next_step=step,
     )

@@ -32,7 +32,7 @@ hosts_option = click.option(
     "--hosts",
     "host_names",
     metavar="LIST",
-    help="Work on all these hosts through ssh and sudo, instead of on this machine: cp1,cp2,admin@cp3.",
+    help="Run on these hosts over SSH with sudo instead of locally, for example cp1,cp2,admin@cp3.",
 )
 
 
@@ -44,7 +44,7 @@ def refuse_other_options(allowed: Collection[str], way: str = "--hosts") -> None
         if is_typed and isinstance(parameter, click.Option) and {way, *allowed, *_ALWAYS}.isdisjoint(parameter.opts):
             raise errors.Usage(
                 f"{parameter.opts[-1]} cannot be used with {way}",
-                next_step=f"leave that option out, or run the command on one host, without {way}",
+                next_step=f"omit that option, or run the command on a single host without {way}",
             )
 
 
@@ -57,7 +57,7 @@ def connected_hosts(call: Call, host_names: str, progress: Progress) -> Iterator
 
 def administrator_of(call: Call) -> str:
     """What a second administrator is told about this command, while it has locked the hosts."""
-    return f"{getpass.getuser()}@{socket.gethostname()} began it at {call.now():%H:%M:%S} UTC"
+    return f"{getpass.getuser()}@{socket.gethostname()} started it at {call.now():%H:%M:%S} UTC"
 
 
 def caller_of(call: Call, progress: Progress) -> Caller:
@@ -69,7 +69,7 @@ def caller_of(call: Call, progress: Progress) -> Caller:
         if not sys.stdin.isatty():
             return None
         if failures or not passwords:
-            passwords.append(click.prompt(f"{host}: password for sudo", hide_input=True, err=True))
+            passwords.append(click.prompt(f"{host}: sudo password", hide_input=True, err=True))
         return passwords[-1]
 
     def show_phase(phase: str) -> None:

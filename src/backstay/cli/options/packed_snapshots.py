@@ -32,8 +32,8 @@ SOURCE = "Source"
 def adopt_log_parameter() -> Option:
     """The option --adopt-log."""
     help_text = (
-        "For a data directory: also apply entries of its write-ahead log that are not marked as committed. `recover` does this if "
-        "the log is undamaged."
+        "For a data directory, also apply WAL entries that are not marked as committed. `recover` does this if the "
+        "WAL is intact."
     )
     return SwitchOption(["--adopt-log"], default=False, section=SOURCE, help=help_text)
 
@@ -45,8 +45,8 @@ def source_wal_dir_parameter() -> Option:
         type=click.Path(path_type=Path, readable=False),
         metavar="DIR",
         section=SOURCE,
-        help="For a data directory: the directory of its write-ahead log (etcd's --wal-dir). Default: from etcd's manifest or "
-        "unit on this host.",
+        help="For a data directory, the location of its WAL (etcd's --wal-dir). Default: taken from the etcd "
+        "manifest or systemd unit on this host.",
     )
 
 
@@ -67,7 +67,7 @@ def unpacking_options(function: CommandBody) -> CommandBody:
         ["--identity", "-i"],
         multiple=True,
         metavar="FILE",
-        help="A key file, if the input is encrypted with the tool `age`; may be repeated.",
+        help="A key file for decrypting input that was encrypted with `age`; may be repeated.",
     )
     parameters = [parameter, adopt_log_parameter(), source_wal_dir_parameter()]
     return attach(function, parameters, Family("unpacking", _unpacking))

@@ -136,7 +136,9 @@ class RepositoryCall(Call):
         entries = named.configuration.repositories.values()
         others = [entry.name for entry in entries if entry.name != self.name and entry.form is not Form.PLAIN]
         if others:
-            self.reporting.note(f"this concerns only {self.name}; leave out that name to include {enumerated(others)}")
+            self.reporting.note(
+                f"this applies only to {self.name}; omit the repository name to include {enumerated(others)}"
+            )
 
     def warn_of_wrong_keys(self, repository: Repository) -> None:
         """For a command that goes on without a key: say so if no given one belongs to `repository`."""
@@ -147,7 +149,7 @@ class RepositoryCall(Call):
             and repository.is_sealed
             and public.isdisjoint(recipient.public for recipient in repository.trust.recipients)
         ):
-            self.reporting.warn(f"wrong key: no key of this repository is in {', '.join(given)}")
+            self.reporting.warn(f"wrong key: none of this repository's keys were found in {', '.join(given)}")
 
     def state(self, repository: Repository) -> WriterState:
         """The state that this host keeps of the repository, and the signing keys of this host."""
@@ -185,7 +187,7 @@ at_option = click.option(
     default="latest",
     show_default=True,
     metavar="BACKUP",
-    help="Which backup: latest, a tag, an id, a revision, a time such as yesterday or 2h (ago), or before-delete:KEY.",
+    help="The backup to use: latest, a tag, an ID, a revision, a time such as yesterday or 2h (ago), or before-delete:KEY.",
 )
 kits_option = click.option(
     "--root-key",
@@ -193,7 +195,7 @@ kits_option = click.option(
     required=True,
     multiple=True,
     metavar="FILE",
-    help="The recovery kit, or a file with the root key from it. Repeat it if the copies have different kits.",
+    help="The recovery kit, or a file containing its root key. Repeat the option if the repositories have different kits.",
 )
 cluster_option = click.option("--cluster", default="", metavar="NAME", help="Use only backups of this cluster.")
 
@@ -202,8 +204,8 @@ def limit_parameters() -> list[click.Parameter]:
     """Speed limits, with the same option names as in restic."""
     add = functools.partial(Option, type=click.IntRange(min=1), metavar="KIB", section=NETWORK)
     return [
-        add(["--limit-upload"], help="Limit uploads to storages, in KiB per second."),
-        add(["--limit-download"], help="Limit downloads from storages, in KiB per second."),
+        add(["--limit-upload"], help="Limit the upload rate, in KiB per second."),
+        add(["--limit-download"], help="Limit the download rate, in KiB per second."),
     ]
 
 
@@ -212,12 +214,12 @@ def repository_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--identity", "-i"], multiple=True, metavar="FILE", section=KEYS,
-               help="A file with an identity: a secret key that decrypts backups. May be repeated. `-` reads it from a pipe "
-               "or a hidden prompt; `kms` decrypts with Vault or AWS KMS."),
-        SwitchOption(["--passphrase"], default=False, section=KEYS, help="Ask for a passphrase that decrypts backups."),
+               help="A file containing a private key (identity) that decrypts backups. May be repeated. Use `-` to "
+               "read the key from standard input or a hidden prompt, or `kms` to decrypt with Vault or AWS KMS."),
+        SwitchOption(["--passphrase"], default=False, section=KEYS, help="Prompt for a passphrase that decrypts backups."),
         Option(["--state-dir"], metavar="DIR", section=KEYS, help="The directory for this host's signing keys and state."),
         *limit_parameters(),
-        Option(["--config"], default="", metavar="FILE", section=KEYS, help="The configuration file, backstay.toml."),
+        Option(["--config"], default="", metavar="FILE", section=KEYS, help="The path of the configuration file (backstay.toml)."),
     ]  # fmt: skip
     return attach(function, parameters, Family("access", given_access), Family("repository", _location))
 
@@ -248,8 +250,8 @@ def given_access(
     if repository or not _works_on_copies():
         _require_use_of_passphrase(named.entry.location if (named := access.named) is not None else repository or "")
     if not sys.stdin.isatty():
-        raise errors.Usage("no terminal is available to ask for the passphrase", where="--passphrase",
-                                 next_step="put the passphrase in the variable BACKSTAY_PASSPHRASE")  # fmt: skip
+        raise errors.Usage("cannot prompt for the passphrase because no terminal is available", where="--passphrase",
+                                 next_step="set the passphrase in the BACKSTAY_PASSPHRASE environment variable")  # fmt: skip
     return replace(access, passphrase=click.prompt("Passphrase", hide_input=True, err=True))
 
 
@@ -265,7 +267,7 @@ def _require_use_of_passphrase(location: str) -> None:
         return
     is_there = file_status.is_file(Path(parsed.path) / DESCRIPTION)
     if is_new and is_there:
-        raise errors.RepositoryExists(f"`{location}` already has a repository", where=location)
+        raise errors.RepositoryExists(f"a repository already exists at `{location}`", where=location)
     if not is_new and not file_status.is_dir(Path(parsed.path)):
         raise errors.StorageAbsent(f"the directory `{location}` does not exist", where=location)
 

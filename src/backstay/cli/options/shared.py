@@ -38,7 +38,7 @@ lazy from backstay.resolve.connection_options import ConnectionSettings, duratio
 lazy from backstay.runtime import file_status
 lazy from backstay.text.time_syntax import read_time
 
-CONNECTION = "Connection (also from BACKSTAY_* and ETCDCTL_* variables)"
+CONNECTION = "Connection (also read from BACKSTAY_* and ETCDCTL_* environment variables)"
 OUTPUT = "Output"
 
 
@@ -74,7 +74,7 @@ class Duration(click.ParamType[str]):
         try:
             duration_seconds(value)
         except ValueError as error:
-            self.fail(f"{error}: write a duration such as 5s, 1m30s or 500ms", param, ctx)
+            self.fail(f"{error}: specify a duration such as 5s, 1m30s or 500ms", param, ctx)
         return str(value)
 
 
@@ -122,7 +122,7 @@ def given_reporting() -> Reporting:
         raise errors.Usage(
             f"unknown log format {log_format!r}",
             where="BACKSTAY_LOG_FORMAT",
-            next_step="set this variable to text or json",
+            next_step="set this environment variable to text or json",
         )
     # A bar would draw over the lines of the log.
     default_progress = ProgressMode.NEVER if "verbosity" in flags and sys.stderr.isatty() else ProgressMode.AUTO
@@ -145,7 +145,7 @@ def _warn_of_move(reporting: Reporting, current: invocation.Invocation, warning:
 
 def dry_run_option(function: CommandBody) -> CommandBody:
     """Add --dry-run; the function gets `dry_run`."""
-    parameter = Option(["--dry-run"], is_flag=True, help="Print the plan and change nothing.")
+    parameter = Option(["--dry-run"], is_flag=True, help="Show what would be done without making any changes.")
     return attach(function, [parameter])
 
 
@@ -165,7 +165,7 @@ def switch_option(*names: str, help: str, default: bool = False) -> Callable[[Co
 
 def config_option(function: CommandBody) -> CommandBody:
     """Add --config; the function gets `config`, which is empty unless given."""
-    help = "Default: BACKSTAY_CONFIG, else the first backstay.toml in ./, ~/.config/backstay or /etc/backstay."
+    help = "Default: BACKSTAY_CONFIG, or the first backstay.toml found in ./, ~/.config/backstay or /etc/backstay."
     return attach(function, [Option(["--config"], default="", metavar="FILE", help=help)])
 
 
@@ -196,17 +196,17 @@ def given_time(text: str, option: str, *, is_end: bool = False) -> datetime:
     try:
         span = read_time(text)
         if span is None and text.isdecimal() and len(text) != len("20261125"):
-            raise ValueError("a number alone is not a date")  # Python would read some Unix times as dates
+            raise ValueError("a plain number is not a valid date")  # Python would read some Unix times as dates
         time = datetime.fromisoformat(text) if span is None else span.begin
         if is_end and span is not None and span.length == timedelta(days=1):
             time += span.length
         return time.replace(tzinfo=UTC) if time.tzinfo is None else time.astimezone(UTC)
     except (ValueError, OverflowError) as problem:
         raise errors.Usage(
-            f"`{text}` is not a time",
+            f"`{text}` is not a valid time",
             where=option,
             why=str(problem),
-            next_step="write a time such as 2026-11-25T18:30:00Z (UTC) or 2026-11-25T19:30:00+01:00",
+            next_step="specify a time such as 2026-11-25T18:30:00Z (UTC) or 2026-11-25T19:30:00+01:00",
         ) from problem
 
 
@@ -229,33 +229,55 @@ def connection_parameters(*, hidden: bool = False) -> list[click.Parameter]:
     switch = functools.partial(collecting, section=CONNECTION, hidden=hidden, kind=SwitchOption)
     duration = functools.partial(add, type=Duration(), metavar="DURATION")
     return [
-        add(["--endpoints"], "endpoints", multiple=True, metavar="LIST", help="Comma-separated addresses of members."),
-        add(["--cacert"], "cacert", metavar="FILE", help="The CA that signed the server's certificate."),
+        add(
+            ["--endpoints"], "endpoints", multiple=True, metavar="LIST", help="Comma-separated list of etcd endpoints."
+        ),
+        add(["--cacert"], "cacert", metavar="FILE", help="The CA certificate used to verify the server."),
         add(["--cert"], "cert", metavar="FILE", help="The client certificate."),
-        add(["--key"], "key", metavar="FILE", help="The key of the client certificate."),
-        add(["--user"], "user", metavar="NAME[:PASSWORD]", help="The user of etcd's own authentication."),
-        add(["--password"], "password", metavar="TEXT", help="The password; --user then has only the name."),
-        add(["--auth-jwt-token"], "auth_jwt_token", metavar="TEXT", help="A JWT instead of a user."),
-        switch(["--insecure-skip-tls-verify"], "insecure_skip_tls_verify", help="Do not verify the server."),
-        switch(["--insecure-transport"], "insecure_transport", help="Allow connections without TLS; the default."),
+        add(["--key"], "key", metavar="FILE", help="The private key for the client certificate."),
+        add(["--user"], "user", metavar="NAME[:PASSWORD]", help="The user name for etcd authentication."),
+        add(
+            ["--password"],
+            "password",
+            metavar="TEXT",
+            help="The password for etcd authentication; if set, --user must contain only the name.",
+        ),
+        add(
+            ["--auth-jwt-token"],
+            "auth_jwt_token",
+            metavar="TEXT",
+            help="A JWT to authenticate with instead of a user name.",
+        ),
+        switch(
+            ["--insecure-skip-tls-verify"],
+            "insecure_skip_tls_verify",
+            help="Skip verification of the server certificate.",
+        ),
+        switch(["--insecure-transport"], "insecure_transport", help="Allow connections without TLS (the default)."),
         duration(["--dial-timeout"], "dial_timeout", help="How long to wait for a connection."),
-        duration(["--command-timeout"], "command_timeout", help="How long to wait for an answer."),
-        duration(["--keepalive-time"], "keepalive_time", help="How often to probe an idle connection."),
-        duration(["--keepalive-timeout"], "keepalive_timeout", help="How long to wait for the probe's answer."),
+        duration(["--command-timeout"], "command_timeout", help="How long to wait for a response."),
+        duration(
+            ["--keepalive-time"], "keepalive_time", help="The interval between keepalive probes on an idle connection."
+        ),
+        duration(
+            ["--keepalive-timeout"], "keepalive_timeout", help="How long to wait for a response to a keepalive probe."
+        ),
         add(
             ["--discovery-srv", "-d"],
             "discovery_srv",
             metavar="DOMAIN",
-            help="Find the members in DNS, by SRV records.",
+            help="Discover endpoints from DNS SRV records.",
         ),
         add(
             ["--discovery-srv-name"],
             "discovery_srv_name",
             metavar="NAME",
-            help="The suffix in the names of these SRV records.",
+            help="The service name suffix for DNS SRV discovery.",
         ),
         switch(
-            ["--insecure-discovery"], "insecure_discovery", help="Accept members without TLS from DNS; the default."
+            ["--insecure-discovery"],
+            "insecure_discovery",
+            help="Accept non-TLS endpoints from DNS SRV discovery (the default).",
         ),
         collecting(["--debug"], "debug", hidden=True, kind=SwitchOption),  # shows tracebacks
     ]
@@ -270,17 +292,17 @@ def reporting_parameters(*, hidden: bool = False) -> list[click.Parameter]:
             ["--quiet", "-q"],
             "quiet",
             kind=SwitchOption,
-            help="No progress and no notes: only results, warnings and errors.",
+            help="Print only results, warnings and errors, without progress or notes.",
         ),
         verbosity_parameter(hidden=hidden),
-        add(["--log-format"], "log_format", type=click.Choice(logs), help="How messages on stderr are written."),
-        add(["--progress"], "progress", type=click.Choice(modes), help="When to draw progress on stderr."),
+        add(["--log-format"], "log_format", type=click.Choice(logs), help="The format of messages written to stderr."),
+        add(["--progress"], "progress", type=click.Choice(modes), help="When to show progress on stderr."),
     ]
 
 
 def verbosity_parameter(*, hidden: bool = False) -> click.Parameter:
     """The option -v, which `Command.invoke` reads."""
-    help = "Show details and phases; -vv also shows the log, with every request."
+    help = "Show details and phases; -vv also shows the debug log, including every request."
     return collecting(
         ["-v", "--verbose", "verbosity"], "verbosity", count=True, section=OUTPUT, hidden=hidden, help=help
     )

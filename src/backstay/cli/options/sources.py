@@ -21,7 +21,7 @@ from backstay.resolve.repositories import Access
 from backstay.resolve.sources import Sources
 lazy from backstay.cli.options.packed_snapshots import adopt_log_parameter, source_wal_dir_parameter
 
-BACKUP = "Source in a repository"
+BACKUP = "Selecting a backup in a repository"
 
 
 def source_options(function: CommandBody) -> CommandBody:
@@ -31,11 +31,12 @@ def source_options(function: CommandBody) -> CommandBody:
         adopt_log_parameter(),
         source_wal_dir_parameter(),
         Option(["--at"], default="", metavar="BACKUP", section=BACKUP,
-               help="In a repository or folder, which state: latest (the latest backup), a tag, an ID, a revision, a time, "
-               "before-delete:KEY. Default: the newest saved state."),
-        Option(["--cluster"], default="", metavar="NAME", section=BACKUP, help="For a repository: only backups of this cluster."),
+               help="The restore point in a repository or directory: latest (the latest backup), a tag, an ID, a "
+               "revision, a time, or before-delete:KEY. Default: the most recent saved state."),
+        Option(["--cluster"], default="", metavar="NAME", section=BACKUP, help="Use only backups of this cluster."),
         Option(["--cache"], default="", metavar="DIR|none", section=BACKUP,
-               help="The directory for cached (still encrypted) objects of remote repositories. Default: ~/.cache/backstay."),
+               help="The directory in which encrypted objects from remote repositories are cached. Default: "
+               "~/.cache/backstay."),
     ]  # fmt: skip
     return connection_options(repository_options(attach(function, parameters, Family("sources", _sources))))
 

@@ -19,19 +19,19 @@ def statefulset_options(command: Callable[..., Any]) -> Callable[..., Any]:
     @click.option(
         "--statefulset",
         metavar="NAMESPACE/NAME",
-        help="Work on the etcd in this StatefulSet, through a Job for each of its volumes.",
+        help="Operate on the etcd cluster in this StatefulSet by running a Job for each of its volumes.",
     )
     @click.option(
         "--kubeconfig",
         type=click.Path(path_type=Path, dir_okay=False),
-        help="With --statefulset: the kubeconfig. Default: the same as for kubectl.",
+        help="The kubeconfig file to use with --statefulset. Default: the same as kubectl.",
     )
-    @click.option("--context", default="", metavar="NAME", help="With --statefulset: the context in the kubeconfig.")
+    @click.option("--context", default="", metavar="NAME", help="The kubeconfig context to use with --statefulset.")
     @click.option(
         "--image",
         default="",
         metavar="REF",
-        help="With --statefulset: the image of backstay. Default: that of the CronJob which backs it up.",
+        help="The backstay image to use with --statefulset. Default: the image of the StatefulSet's backup CronJob.",
     )
     @functools.wraps(command)
     def with_target(

@@ -24,9 +24,9 @@ SHELLS = ("bash", "zsh", "fish")
 )
 @click.argument("shell", type=click.Choice(SHELLS), metavar="bash|zsh|fish")
 def completion(call: Call, *, shell: str) -> None:
-    """Print the script that adds completion of backstay's commands and options to a shell.
+    """Print a shell completion script for backstay's commands and options.
 
-    The examples show how to load it.
+    See the examples for how to load the script.
     """
     completion_class = get_completion_class(shell)
     assert completion_class is not None  # click supports every shell in SHELLS

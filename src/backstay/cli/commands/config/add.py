@@ -31,7 +31,7 @@ from backstay.resolve.storage_credentials import SOURCE, access_to_side
 from backstay.runtime import file_status
 from backstay.text.plural import enumerated
 
-_BY_HAND = "add the repository to the file yourself, and create it with `backstay init NAME --recovery-kit FILE`"
+_BY_HAND = "add the repository to the file manually and create it with `backstay init NAME --recovery-kit FILE`"
 
 
 @own_command(
@@ -47,27 +47,28 @@ _BY_HAND = "add the repository to the file yourself, and create it with `backsta
     "target",
     required=True,
     metavar="[NAME=]REPO",
-    help="The new repository: a directory, s3://..., az://..., gs://... or sftp://...",
+    help="The location of the new repository: a directory, s3://..., az://..., gs://... or sftp://...",
 )
-@click.option("--cluster", default="", metavar="NAME", help="The cluster, if backstay.toml has several.")
+@click.option("--cluster", default="", metavar="NAME", help="The cluster to use, if backstay.toml defines several.")
 @click.option(
     "--keys",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="The directory for the new recovery kit. Default: the directory of backstay.toml, or the state directory if that file "
-    "is in a git working tree.",
+    help="The directory for the new recovery kit. Default: the directory containing backstay.toml, or the state "
+    "directory if that file is in a Git working tree.",
 )
 @set_up_kit_option
 @single_writer_option
 def command(
     call: Call, *, config: str, target: str, cluster: str, keys: Path | None, root_key: Path | None, single_writer: bool
 ) -> None:
-    """Create one more repository, and add it to backstay.toml. It gets the backups from now on.
+    """Create an additional repository and add it to backstay.toml, so that future backups are also stored there.
 
-    The keys of the cluster's first repository, such as operator.key and the recovery kit, serve the new one too. They need not be
-    on this host, unless the kit was replaced. The command writes the kit again, with the new location; if that kit is not at hand,
-    it writes a further one. Run the command on a host that makes the backups.
-    The credentials of the storage are saved for the timer, in /etc/backstay/backstay-CLUSTER.env. They may differ from the others.
+    The new repository uses the same keys as the cluster's first repository, such as operator.key and the recovery kit. These keys
+    do not have to be on this host, unless the kit has been replaced. The command rewrites the recovery kit to include the new
+    location, or writes an additional kit if the existing one is not available. Run the command on a host that takes backups. The
+    storage credentials, which can differ from those of the other repositories, are saved in /etc/backstay/backstay-CLUSTER.env for
+    the systemd timer.
     """
     given_file = chosen_file(config)
     file = given_file.resolve()
@@ -85,16 +86,19 @@ def command(
     existing = setup_keys(chosen.repositories, of_others, call.reporting, root_key, searched)
     if existing is None:
         raise errors.KeyUnavailable(
-            f"this user writes to no encrypted repository of `{chosen.name}` that answers, so there are no keys to take over",
-            next_step=advice("run the command with sudo, on a host that makes the backups. Or {}", advice(_BY_HAND)),
+            "there are no keys to reuse, because this user does not write to any reachable, encrypted repository of "
+            f"`{chosen.name}`",
+            next_step=advice(
+                "run the command with sudo on a host that takes backups. Alternatively, {}", advice(_BY_HAND)
+            ),
         )
     model = existing.model
     text = _extended_text(file, chosen.name, name, location, model.identity)
     kit = directory / kit_file_name(name)
     if file_status.exists(kit):
         raise errors.TargetExists(
-            f"the key file `{kit}` exists, and this command does not overwrite keys",
-            next_step="specify another name with `--to NAME=REPO`, or another directory with --keys",
+            f"the key file `{kit}` already exists and will not be overwritten",
+            next_step="specify a different name with `--to NAME=REPO`, or a different directory with --keys",
         )
 
     def save_kit(made: Founded, kit_text: str) -> None:
@@ -104,9 +108,9 @@ def command(
     labels = [recipient.label for recipient in existing.recipients if not is_of_kit(recipient)]
     rows = [
         ("Would add" if call.dry_run else "Added", f"{name} at {location}"),
-        ("Opened by", f"the keys of {model.name}: {enumerated([*labels, 'the recovery kit'])}"),
+        ("Encrypted to", f"the keys of {model.name}: {enumerated([*labels, 'the recovery kit'])}"),
     ]
-    ending = "Nothing was written."
+    ending = "No files were written."
     if not call.dry_run:
         options = InitOptions(writer_label=existing.host_label or "this host", single_writer=single_writer)
         extended = read(text.encode()).require(str(file))
@@ -121,7 +125,7 @@ def command(
         with locked_directory(file.parent):  # an editor or `copy --switch` may have changed the file in the meantime
             rewrite(LocalDisk(), file, _extended_text(file, chosen.name, name, location, model.identity).encode())
         tell_shared_disk({name: location}, host_root(call.environment), call.reporting)
-        rows.append(("Move away", f"{kit} is for emergencies: print it and lock it away"))
+        rows.append(("Move off host", f"{kit} is for emergencies: print it and store it securely"))
         ending = "\n  ".join(["Next:", *next_commands(given_file, chosen.name, credentials.unsaved)])
     result = {
         "file": str(file),
@@ -137,7 +141,7 @@ def command(
 def _extended_text(file: Path, cluster: str, name: str, location: str, identity: Path | None) -> str:
     """The new text of `file`. Raises `Usage` now, while no repository has been created."""
     if not os.access(file.parent, os.W_OK):
-        raise errors.Usage(f"this user cannot change `{file}`", next_step="run the command with sudo")
+        raise errors.Usage(f"you do not have permission to modify `{file}`", next_step="run the command with sudo")
     try:
         text = with_repository(file.read_bytes().decode("utf-8-sig"), cluster, name, location, str(identity or ""))
     except ValueError as problem:

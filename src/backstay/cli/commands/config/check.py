@@ -42,18 +42,19 @@ lazy from backstay.resolve.repositories import Access
     """
 )
 @config_option
-@switch_option("--test-alert", help="Also send a test message to each receiver of `alert`.")
+@switch_option("--test-alert", help="Also send a test message to every receiver listed in `alert`.")
 @click.argument("file", required=False, default="", metavar="[FILE]")
 def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
-    """Read FILE, or the usual configuration, and list every mistake with its line, the expected value, and a suggestion.
+    """Validate FILE, or the default configuration file, and list every error with its line number, the expected value and a
+    suggested fix.
 
-    If the key file that a repository names as `identity` is on this host, the command checks that it fits the repository.
-    It contacts nothing else. It warns if a Kubernetes cluster's backups would omit the control-plane files or the changes between
-    backups. The exit status is 2 if there are mistakes, and 3 if --test-alert could not send its message.
+    If a repository's `identity` key file is on this host, the command checks that it matches the repository; it makes no other
+    connections. It warns if a Kubernetes cluster's backups would omit the control-plane files or the changes between backups. The
+    exit status is 2 if there are errors, and 3 if --test-alert could not send its message.
     """
     if file_status.is_dir(Path(file or config)) and (file or config):
         if test_alert:
-            raise errors.Usage("--test-alert needs one file, not a directory", where=file or config)
+            raise errors.Usage("--test-alert requires a single file, not a directory", where=file or config)
         readings = {path: _checked(path, call) for path in chosen_files(file or config)}
         call.show(
             [_reading_plain(*both) for both in readings.items()],
@@ -94,15 +95,15 @@ def _wrong_references(path: Path, configuration: Configuration, call: Call) -> I
     if any(map(is_secret, configuration.receivers)) and path.stat().st_mode & (stat.S_IRGRP | stat.S_IROTH):
         deploy = suggest(OWN, "sudo backstay deploy systemd --start")
         call.reporting.warn(
-            f"{path}: other users can read the secret in `alert`. `{deploy}` moves it to a file with mode 0600, or you can do "
-            'that yourself and write alert = "file:PATH"'
+            f"{path}: the secret in `alert` is readable by other users. Run `{deploy}` to move it to a file with mode "
+            '0600, or move it yourself and set alert = "file:PATH"'
         )
     for problem in resolve_receivers(configuration.receivers).unresolved:
         if problem.is_denied:
             call.reporting.warn(f"the alert receiver in {problem.file} was not checked: {problem.why}")
         elif problem.file.is_relative_to(POD_SECRETS) and "KUBERNETES_SERVICE_HOST" not in call.environment:
             call.reporting.note(
-                f"the alert receiver in {problem.file} was not checked, because only the pods have that file"
+                f"the alert receiver in {problem.file} was not checked, because that file exists only in the pods"
             )
         else:
             yield Mistake(
@@ -110,7 +111,7 @@ def _wrong_references(path: Path, configuration: Configuration, call: Call) -> I
                 key="alert",
                 problem=f"{problem.file} cannot be used: {problem.why}",
                 expected="a file that contains one receiver, such as a webhook URL",
-                suggestion="write the receiver to that file, with mode 0600, or correct the path",
+                suggestion="write the receiver to that file with mode 0600, or correct the path",
             )
 
 
@@ -122,19 +123,19 @@ def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterato
     with call.reporting.waiting("checking the keys"):
         results = check_identities(entries, Access.from_arguments((), call.environment))
     if absent := [entry.name for entry in entries if entry.name not in results]:
-        call.reporting.note(f"not checked, because it is not on this host: the key of {', '.join(absent)}")
+        call.reporting.note(f"the key for {', '.join(absent)} was not checked, because it is not on this host")
     lines = lines_of_keys(text_with_newlines(path.read_bytes()))
     for name, result in results.items():
         key = ("repositories", name, "identity")
         if isinstance(result, errors.BackstayError):
-            call.reporting.warn(f"the key of {name} was not checked: {result}")
+            call.reporting.warn(f"the key for {name} was not checked: {result}")
         elif not result:
             yield Mistake(
                 line=line_of(lines, key),
                 key=".".join(key),
-                problem=f"{configuration.repositories[name].identity} does not open this repository",
-                expected=f"the key of a recipient that `{suggest(OWN, 'backstay recipient list {}', name)}` shows",
-                suggestion="name such a key, or add this one with `backstay recipient add`",
+                problem=f"{configuration.repositories[name].identity} cannot decrypt this repository",
+                expected=f"the key of a recipient listed by `{suggest(OWN, 'backstay recipient list {}', name)}`",
+                suggestion="specify one of those keys, or add this key with `backstay recipient add`",
             )
 
 
@@ -151,9 +152,9 @@ def _wrong_codes(path: Path, configuration: Configuration) -> Iterator[Mistake]:
             yield Mistake(
                 line=line_of(lines, key),
                 key=".".join(key),
-                problem=f"{code} cannot be accepted, because {why}",
-                expected=f"the code of a warning, as `{suggest(OWN, 'sudo backstay doctor -v')}` shows it",
-                suggestion=f'write "{meant}"' if meant else "remove this code",
+                problem=f"{code} cannot be suppressed, because {why}",
+                expected=f"a warning code, as shown by `{suggest(OWN, 'sudo backstay doctor -v')}`",
+                suggestion=f'use "{meant}"' if meant else "remove this code",
             )
 
 
@@ -165,8 +166,8 @@ def _test_alert(configuration: Configuration, call: Call) -> ExitStatus:
     unread = () if access.environment.get(VARIABLE) else resolve_receivers(configuration.receivers).unresolved
     if not receivers and not unread:
         raise errors.Usage(
-            "the configuration has no receiver for alerts",
-            next_step='add the line alert = "ops@example.org" at the beginning of the file, above all [sections]',
+            "no alert receivers are configured",
+            next_step='add the line alert = "ops@example.org" at the top of the file, before any [section]',
         )
     clusters = ", ".join(configuration.clusters) or "no cluster"
     were_sent = [send_test(receiver, clusters, access, call.reporting) for receiver in receivers]
@@ -204,4 +205,4 @@ def _reading_text(path: Path, reading: Reading) -> str:
         (len(found.repositories), "repository", "repositories"),
     )
     summary = ", ".join(counted(count, one, many) for count, one, many in counts)
-    return f"{printable(path)}: no mistakes; {summary}"
+    return f"{printable(path)}: no errors; {summary}"

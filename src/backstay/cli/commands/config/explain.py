@@ -25,8 +25,10 @@ from backstay.resolve.repository_names import named_cluster
 from backstay.text.values import span_text
 
 _FILES = {Form.REPOSITORY: "backstay", Form.PLAIN: "plain"}
-_MAINTAINS = "the host that makes the backups; it also runs a drill each day"
-_DOES_NOT_MAINTAIN = "only `backstay run --identity`; with `maintain = true`, by the host that makes the backups"
+_MAINTAINS = "the host that takes the backups, which also runs a daily restore test"
+_DOES_NOT_MAINTAIN = (
+    "`backstay run --identity` only; set `maintain = true` to let the host that takes the backups delete them"
+)
 
 
 @own_command(
@@ -39,11 +41,11 @@ _DOES_NOT_MAINTAIN = "only `backstay run --identity`; with `maintain = true`, by
 @config_option
 @click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
 def explain(call: Call, *, cluster: str, config: str) -> None:
-    """Show the schedule, the retention and the repositories of CLUSTER, or of every cluster in the configuration.
+    """Show the schedule, retention policy and repositories of CLUSTER, or of every cluster in the configuration.
 
-    The RPO is the goal of the schedule: with an RPO of 1h, you should lose at most one hour of changes. The line `Missing` lists
-    recommended copies that are not configured: on a second storage system, at a second site, in an object store, or readable
-    without backstay.
+    The schedule is designed to meet the recovery point objective (RPO): with an RPO of 1h, you should lose at most one hour of
+    changes. The `Missing` line lists recommended backup copies that are not configured: one on a second storage system, one at a
+    second site, one in object storage, and one that can be read without backstay.
     """
     path = chosen_file(config)
     configuration = load(path)
@@ -54,7 +56,7 @@ def explain(call: Call, *, cluster: str, config: str) -> None:
         [_promise_plain(configured, promise, now) for configured, promise in promises],
         lambda: (
             "\n\n".join(_promise_text(configured, promise, now) for configured, promise in promises)
-            or f"{path} has no cluster"
+            or f"{path} does not define any clusters"
         ),
     )
 
@@ -105,16 +107,24 @@ def _promise_text(cluster: Cluster, promise: Promise, now: datetime) -> str:
     tier = promise.tier
     rows: list[tuple[str, object]] = [
         ("Cluster", cluster.name),
-        ("Reached at", ", ".join(cluster.endpoints)),
+        ("Endpoints", ", ".join(cluster.endpoints)),
         ("Tier", tier.name),
-        ("Lost at most", f"{tier.rpo} (RPO)"),
-        ("Back within", f"{tier.rto} (RTO)"),
-        ("Runs start", _starts(promise)),
+        ("Max data loss", f"{tier.rpo} (RPO)"),
+        ("Max restore time", f"{tier.rto} (RTO)"),
+        ("Run interval", _starts(promise)),
         ("Backups", describe_starts(tier, now)),
         ("Kept", describe_kept(tier)),
         ("Deleted by", _MAINTAINS if cluster.maintain else _DOES_NOT_MAINTAIN),
-        *((("Any second", f"of the last {tier.archive}"),) if tier.archive is not None else ()),
-        *((("Changes", f"the timer keeps {describe_changes(tier.changes)}"),) if tier.changes is not None else ()),
+        *(
+            (("Point-in-time", f"restore to any second in the last {tier.archive}"),)
+            if tier.archive is not None
+            else ()
+        ),
+        *(
+            (("Changes", f"the backup timer archives {describe_changes(tier.changes)}"),)
+            if tier.changes is not None
+            else ()
+        ),
         *((copy.name, rules) for copy in promise.copies if (rules := _rules(copy, promise))),
         ("Missing", "; ".join(promise.missing) or "nothing; the 3-2-1 rule is met"),
     ]
@@ -128,11 +138,11 @@ def _rules(copy: Copy, promise: Promise) -> str:
     """The rules for this copy that differ from the tier of the cluster, or are not in the tier."""
     tier, rules = promise.tier, []
     if copy.every is not None or copy.keep is not None:
-        rules.append(f"one every {copy.every or tier.every}, kept {copy.keep or tier.kept}")
+        rules.append(f"one backup every {copy.every or tier.every}, kept {copy.keep or tier.kept}")
     if copy.requires_copy:
-        rules.append("backups are deleted only if another repository has a verified one")
+        rules.append("backups are deleted only if another repository has a verified copy")
     if copy.lock:
-        rules.append("objects locked against deletion as long as backups need them")
+        rules.append("objects are locked against deletion for as long as backups need them")
     return "; ".join(rules)
 
 
@@ -142,7 +152,8 @@ def _starts(promise: Promise) -> str:
         return str(promise.tier.schedule)
     wanted, interval = promise.tier.every, promise.interval
     if interval == wanted.length:
-        return f"{wanted} after the last start"
+        return f"{wanted} after the previous run started"
     return (
-        f"{span_text(interval)} after the last start, which leaves time to finish within the RPO of {promise.tier.rpo}"
+        f"{span_text(interval)} after the previous run started, which leaves time to finish within the RPO of "
+        f"{promise.tier.rpo}"
     )

@@ -61,7 +61,7 @@ def _count_options(function: CommandBody) -> CommandBody:
     periods = ("", "hours", "days", "weeks", "months", "years")
     parameters = [
         Option([f"--{key.replace('_', '-')}"], type=click.IntRange(0), metavar="N", section="Retention",
-               help=f"Keep the last backup of each of N {period}." if period else "Keep the last N backups.")
+               help=f"Keep the latest backup for each of the last N {period}." if period else "Keep the last N backups.")
         for key, period in zip(COUNTS, periods, strict=True)
     ]  # fmt: skip
     return attach(function, parameters, Family("counts", _given_counts))
@@ -91,57 +91,59 @@ def _given_counts(
     "places",
     multiple=True,
     metavar="[NAME=]REPO",
-    help="Where backups go: a directory, s3://..., az://..., gs://..., sftp://...; may be repeated.",
+    help="Where to store backups: a directory, s3://..., az://..., gs://... or sftp://...; may be repeated.",
 )
 @click.option("--cluster", default="", metavar="NAME", help=f"The name of the cluster. Default: {_CLUSTER}.")
 @click.option(
     "--tier",
     default="",
     metavar="|".join(BUILT_IN),
-    help=f"The tier: how often to back up, and how long to keep backups. Default: {_TIER}.",
+    help=f"The backup policy (tier), which sets how often backups are taken and how long they are kept. Default: {_TIER}.",
 )
 @click.option(
     "--schedule",
     default="",
     metavar="TIME|CRON",
-    help="When backups start, instead of the interval of the tier: 02:00 for every night, or the five fields of cron.",
+    help="When to take backups, overriding the tier's interval: a daily time such as 02:00, or a five-field cron expression.",
 )
 @click.option(
     "--timezone",
     default="",
     metavar="NAME",
-    help="The time zone of --schedule, such as Europe/Berlin. Default: that of this host.",
+    help="The time zone for --schedule, such as Europe/Berlin. Default: this host's time zone.",
 )
 @click.option(
     "--archive",
     default="",
     metavar="PERIOD",
-    help="Let a service store every change within seconds, so that you can restore any second of the last PERIOD, such as 7d.",
+    help="Run a service that archives every change within seconds, allowing point-in-time recovery for the last "
+    "PERIOD, such as 7d.",
 )
 @click.option(
     "--no-archive",
     is_flag=True,
-    help="Keep only backups. By default, the timer also keeps every change for seven days.",
+    help="Disable the change archive and keep only backups. By default, the timer also archives every change for seven days.",
 )
 @_count_options
 @click.option(
     "--keys",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="The directory for the new secret keys. Default: the directory of FILE, or the state directory if FILE is in a git "
-    "working tree.",
+    help="The directory for the new private keys. Default: the directory containing FILE, or the state directory if "
+    "FILE is in a Git working tree.",
 )
 @click.option(
     "--alert",
     multiple=True,
     metavar="WHO",
-    help="Who gets a message when backups fail: a mail address, a web hook https://..., or the path of a program. May be repeated.",
+    help="Where to send an alert when backups fail: an email address, a webhook URL (https://...) or the path of an "
+    "executable. May be repeated.",
 )
 @click.option(
     "--metrics-dir",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="The directory in which node_exporter looks for *.prom files; each run writes its metrics there.",
+    help="The node_exporter textfile collector directory (*.prom files), to which each run writes its metrics.",
 )
 @recipient_option
 @single_writer_option
@@ -165,15 +167,16 @@ def command(
     single_writer: bool,
     connection: ConnectionSettings,
 ) -> None:
-    """Write FILE (default: backstay.toml) for the etcd of this host, and create the repositories that it names.
+    """Write a configuration FILE (default: backstay.toml) for the etcd on this host, and create its repositories.
 
-    Then `backstay deploy systemd --start` starts the backups. The host also runs a drill daily, and deletes expired backups.
+    Afterwards, run `backstay deploy systemd --start` to start taking backups. The host will also run a daily restore test and
+    delete expired backups.
 
-    The command also writes operator.key, and the recovery kit under the name of each repository. These files decrypt the backups,
-    so move them off this host; the daily drill works without them. The command overwrites no file. Without --to, it asks questions.
-    With --alert, it sends a test message, and saves a webhook URL in a separate file that only you can read.
-    A repetition with the same options changes nothing.
-    The credentials of the storages are saved for the timer, in /etc/backstay/backstay-CLUSTER.env.
+    The command also writes operator.key and, for each repository, a copy of the recovery kit. These files can decrypt the backups,
+    so move them off this host; the daily restore test does not need them. Existing files are never overwritten, and rerunning the
+    command with the same options has no effect. Without --to, the command prompts for the settings. With --alert, it sends a test
+    message and saves any webhook URL in a separate file that only you can read. Storage credentials are saved in
+    /etc/backstay/backstay-CLUSTER.env for the systemd timer.
 
     To create only a repository, or to choose its keys yourself, use `backstay init`.
     """
@@ -226,8 +229,8 @@ class _Setup:
 def _check_file(file: Path, places: Sequence[str]) -> None:
     if not places and (file_status.is_dir(file) or ("/" in str(file) and not file.suffix)):
         raise errors.Usage(
-            f"`{file}` looks like the location of a repository, but the command expects the path of a configuration file here",
-            next_step=f"specify where backups go with `{fragment('--to {}', file)}`",
+            f"`{file}` looks like a repository location, but this argument must be the path of a configuration file",
+            next_step=f"specify the repository with `{fragment('--to {}', file)}`",
         )
     if file_status.exists(file) and not (places and file_status.is_file(file)):
         raise _exists_error(file)
@@ -292,7 +295,7 @@ def _confirm_repetition(call: Call, setup: _Setup, recipients: Sequence[tuple[st
         raise _exists_error(setup.file)
     call.show(
         _as_data(setup, is_written=False),
-        lambda: f"{setup.file} and its repositories already exist with these settings; nothing was changed",
+        lambda: f"{setup.file} and its repositories already exist with these settings; no changes were made",
     )
 
 
@@ -310,9 +313,9 @@ def _refuse_existing_keys(keys: Keys) -> None:
     for path in (keys.operator, *keys.recovery.values()):
         if file_status.exists(path):
             raise errors.TargetExists(
-                f"the key file `{path}` exists, and this command does not overwrite keys",
+                f"the key file `{path}` already exists and will not be overwritten",
                 where=str(path),
-                next_step="specify another directory with --keys",
+                next_step="specify a different directory with --keys",
             )
 
 
@@ -339,13 +342,13 @@ def _create(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]], *,
 
 
 def _note_what_lacks(call: Call, setup: _Setup, *, has_password: bool, needs_no_root: bool) -> None:
-    missing = f"{setup.file} does not contain the password of {setup.settings.user}"
+    missing = f"{setup.file} does not contain the password for {setup.settings.user}"
     if setup.settings.user and needs_no_root:
-        call.reporting.note(f"{missing}. Keep it in the variable BACKSTAY_PASSWORD")
+        call.reporting.note(f"{missing}. Set it in the BACKSTAY_PASSWORD environment variable")
     elif setup.settings.user and (setup.credentials.unsaved or not has_password):
         call.reporting.note(
-            f"{missing}. Put it in the variable BACKSTAY_PASSWORD for the next command (`sudo` keeps it with "
-            "--preserve-env=BACKSTAY_PASSWORD); `deploy systemd` saves it for all later backups"
+            f"{missing}. Set it in the BACKSTAY_PASSWORD environment variable for the next command (with `sudo`, add "
+            "--preserve-env=BACKSTAY_PASSWORD); `deploy systemd` saves it for all future backups"
         )
     for finding in setup.lacking:
         if finding.severity is Severity.NOTE:
@@ -358,11 +361,12 @@ def _note_what_lacks(call: Call, setup: _Setup, *, has_password: bool, needs_no_
 
 def _exists_error(file: Path) -> errors.BackstayError:
     return errors.TargetExists(
-        f"the file `{file}` already exists, and this command does not change existing files",
+        f"the file `{file}` already exists and will not be modified",
         where=str(file),
         next_step=advice(
-            "to add a repository, run `backstay config add --to REPO`. For other changes, such as the schedule, edit the "
-            "file, and run `backstay config check` and `sudo backstay deploy systemd --start`. Or specify another file name"
+            "to add a repository, run `backstay config add --to REPO`. To change other settings, such as the "
+            "schedule, edit the file and then run `backstay config check` and `sudo backstay deploy systemd "
+            "--start`. To create a separate configuration, specify a different file name"
         ),
     )
 
@@ -377,7 +381,9 @@ def _changes(
 ) -> dict[str, str | int]:
     """The keys of an own tier; none if the options change nothing. Raises `Usage`."""
     if archive and no_archive:
-        raise errors.Usage("--archive and --no-archive contradict each other", next_step="leave out one of them")
+        raise errors.Usage(
+            "--archive and --no-archive are mutually exclusive", next_step="remove one of the two options"
+        )
     changes: dict[str, str | int] = {key: text for key, text in (("schedule", schedule), ("archive", archive)) if text}
     if schedule or timezone or counts:
         changes["timezone"] = timezone or local_zone_name(environment, host_root(environment))
@@ -394,22 +400,18 @@ def _asked(cluster: str, tier: str, alert: tuple[str, ...]) -> tuple[tuple[str, 
     """Ask for places, cluster, tier and alert. Raises `Usage` without a terminal."""
     if not sys.stdin.isatty():
         raise errors.Usage(
-            "--to is missing",
-            why="--to names the storage for the backups, and no terminal is available to ask for it",
-            next_step="add `--to /mnt/backups`, or another storage such as `--to s3://bucket/etcd`",
+            "--to is required",
+            why="--to specifies where to store backups, and no terminal is available to prompt for it",
+            next_step="add `--to /mnt/backups`, or another location such as `--to s3://bucket/etcd`",
         )
-    location = click.prompt(
-        "Where do backups go (a directory, s3://bucket/prefix, sftp://user@host/directory)", err=True
-    )
-    cluster = cluster or click.prompt("What is the name of the cluster", default=_CLUSTER, err=True)
+    location = click.prompt("Backup location (a directory, s3://bucket/prefix or sftp://user@host/directory)", err=True)
+    cluster = cluster or click.prompt("Cluster name", default=_CLUSTER, err=True)
     if not tier:
         for built_in in BUILT_IN.values():
             click.echo(f"  {built_in.name}: a backup every {built_in.every}, kept {built_in.keep}", err=True)
-        tier = click.prompt("Which tier", type=click.Choice(list(BUILT_IN)), default=_TIER, err=True)
+        tier = click.prompt("Backup tier", type=click.Choice(list(BUILT_IN)), default=_TIER, err=True)
     if not alert:
-        question = (
-            "Who is told when backups fail (a mail address, https://HOOK, the path of a program; Enter for nobody)"
-        )
+        question = "Send failure alerts to (email address, https://WEBHOOK or path of an executable; Enter for none)"
         alert = (click.prompt(question, default="", show_default=False, err=True),)
     return (location,), cluster, tier, alert
 
@@ -424,9 +426,9 @@ def named_locations(locations: Sequence[str], taken: Collection[str] = ()) -> di
             name, location = PLACES[number] if number < len(PLACES) else f"{stem}-{number + 1}", written
         if name in found or name in taken:
             raise errors.Usage(
-                f"two repositories have the name {name!r}",
+                f"two repositories are named {name!r}",
                 where="--to",
-                next_step="give each a different name: `--to NAME=REPO`",
+                next_step="give each one a unique name with `--to NAME=REPO`",
             )
         if parse_location(location).scheme == "file" and "://" not in location:
             location = os.path.abspath(os.path.expanduser(location))
@@ -477,8 +479,9 @@ def tell_shared_disk(repositories: Mapping[str, str], root: Path, reporting: Rep
     ]
     if shared:
         reporting.note(
-            f"these repositories are on the same disk as the operating system: {', '.join(shared)}. If this disk breaks, these "
-            "backups are lost too. Mount another disk or a network share at these paths, or use a storage on another machine"
+            f"these repositories are on the same disk as the operating system: {', '.join(shared)}. If that disk "
+            "fails, these backups will be lost with it. Mount a separate disk or a network share at these paths, or "
+            "use remote storage"
         )
 
 
@@ -503,22 +506,22 @@ def _as_text(call: Call, setup: _Setup, following: Sequence[Command], undeletabl
     if not (setup.settings.receivers or call.environment.get(VARIABLE)):
         effect.append(("Alerts", NO_ALERT))
     if call.dry_run:
-        preview = pairs([(f"Would make {name}", location) for name, location in repositories.items()] + effect)
-        return f"{setup.text}\n{preview}\nNothing was written."
+        preview = pairs([(f"Would create {name}", location) for name, location in repositories.items()] + effect)
+        return f"{setup.text}\n{preview}\nNo files were written."
     rows = [
         ("Wrote", str(setup.file)),
         ("etcd", ", ".join(setup.settings.endpoints)),
-        *((f"Made {name}", location) for name, location in repositories.items()),
+        *((f"Created {name}", location) for name, location in repositories.items()),
     ]
     deletes = (
-        f"may not delete in {' and '.join(undeletable)}, so allow that" if undeletable else "deletes expired backups"
+        f"needs permission to delete files in {' and '.join(undeletable)}" if undeletable else "deletes expired backups"
     )
-    rows += [*effect, ("This host", f"tests a restore daily; {deletes}")]
+    rows += [*effect, ("This host", f"runs a daily restore test; {deletes}")]
     kit, *same = setup.keys.recovery.values()
     away = [
-        f"{setup.keys.operator} opens every backup: keep it where you restore",
-        f"{kit} is for emergencies: print it and lock it away",
-        *(f"{path} is the same recovery kit: move it away too, or delete it" for path in same),
+        f"{setup.keys.operator} decrypts all backups: keep it where you run restores",
+        f"{kit} is for emergencies: print it and store it securely",
+        *(f"{path} is a copy of the same recovery kit: move or delete it too" for path in same),
     ]
     commands = "\n".join(f"  {next_command}" for next_command in following)
     return f"{pairs(rows)}\n\n{keys_advice(away)}\n\nNext:\n{commands}"

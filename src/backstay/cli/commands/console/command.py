@@ -46,20 +46,21 @@ _PORT = 23790
 @click.option(
     "--port",
     type=click.IntRange(0, 65535),
-    help=f"The port on 127.0.0.1. The default is {_PORT}, or a free port if another process uses {_PORT}.",
+    help=f"The port to listen on at 127.0.0.1. Default: {_PORT}, or any free port if {_PORT} is in use.",
 )
-@click.option("--show-secrets", is_flag=True, help="Show the values of Secrets too.")
-@click.option("--no-browser", is_flag=True, help="Print the link, but do not open a browser.")
-@click.option("--page", default="", hidden=True, help="For `demo`: the page to which the link leads.")
+@click.option("--show-secrets", is_flag=True, help="Also show the values of Secrets.")
+@click.option("--no-browser", is_flag=True, help="Print the link without opening a browser.")
+@click.option("--page", default="", hidden=True, help="The page that the link opens; used by `demo`.")
 @click.argument("source", required=False, default="")
 def command(
     call: Call, *, source: str, port: int | None, show_secrets: bool, no_browser: bool, page: str, kube: KubeSettings
 ) -> None:
-    """Open a cluster's past in the browser: its backups, and the stored objects and changes.
+    """Open a web console for browsing a cluster's backups and the objects and changes stored in them.
 
-    SOURCE is a repository, a snapshot file, a folder of them, a data directory or `live`. Without it, the console shows all
-    clusters of backstay.toml. --config also takes a directory of configurations. The pages cannot change anything, and only this
-    host can open them. To open them on your own computer, run the printed ssh command there. Ctrl-C stops the console.
+    SOURCE can be a repository, a snapshot file, a directory of snapshots, a data directory or `live`. If it is omitted, the console
+    shows all clusters in backstay.toml. --config also accepts a directory of configuration files. The console is read-only and
+    accessible only from this host. To access it from your workstation, run the printed ssh command there. Press Ctrl-C to stop the
+    console.
     """
     release = Release.parse(kube.kubernetes_version) if kube.kubernetes_version else None
     settings = Settings(Revision(0), kube.decryption(), release, kube.prefixes)
@@ -101,7 +102,8 @@ async def _serve(
 
     def renewed(token: str) -> None:
         call.reporting.note(
-            f"Each link works once. The link for the next browser: {address(token)}", url=address(token)
+            f"Each link can be used only once. To open the console in another browser, use: {address(token)}",
+            url=address(token),
         )
 
     console = Console(site, renewed, environment)
@@ -110,7 +112,7 @@ async def _serve(
         url = address(console.guard.token)
         is_remote = bool(call.environment.get("SSH_CONNECTION"))
         tunnel = _tunnel(call, found)
-        ways = [("Open:", url), ("From your own computer:", str(tunnel))]
+        ways = [("Open:", url), ("From your workstation:", str(tunnel))]
         call.show(
             {"url": url, "port": found, "tunnel": str(tunnel)},
             lambda: _instructions_text(ways[::-1] if is_remote else ways),
@@ -128,7 +130,7 @@ async def _serve(
 async def _listen(console: Console, call: Call, port: int | None) -> int:
     if (of_lab := claim_socket(call.environment)) is not None:
         if port:
-            call.reporting.note("--port is ignored, because a browser can reach only one port of a lab")
+            call.reporting.note("--port is ignored, because only one port of a lab is reachable from a browser")
         return await console.listen_on(of_lab)
     try:
         return await console.listen(_PORT if port is None else port)
@@ -148,7 +150,7 @@ async def _until_interrupted() -> None:
 def _instructions_text(ways: list[tuple[str, str]]) -> str:
     """On a terminal, the link and the command get lines of their own: beside a label, they would be broken."""
     lines = [f"{label}\n  {way}" if is_screen() else f"{label:<25}{way}" for label, way in ways]
-    return "\n".join([*lines, "The pages are read-only. Ctrl-C stops the console."])
+    return "\n".join([*lines, "The console is read-only. Press Ctrl-C to stop it."])
 
 
 def _tunnel(call: Call, port: int) -> Command:

@@ -86,7 +86,7 @@ def _configured(access: Access, cluster: str, options: Options) -> Sequence[Data
                 )
     if not found:
         raise errors.Usage(
-            f"`{files[0]}` names no repository for {f'the cluster `{cluster}`' if cluster else 'any cluster'}",
+            f"`{files[0]}` does not define a repository for {f'the cluster `{cluster}`' if cluster else 'any cluster'}",
             next_step="specify a repository, a snapshot file or `live`",
         )
     return list(found.values())

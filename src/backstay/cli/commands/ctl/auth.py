@@ -38,12 +38,12 @@ _ROOT_ROLE_MISSING = "etcdserver: root user does not have root role"
 @ctl_command(changes=True, examples="backstay ctl auth enable")
 @arguments("")
 def enable(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Switch authentication on. The user root gets the role root if it lacks it."""
+    """Enable authentication. The root user is granted the root role if it does not already have it."""
     if words:
         bad_arguments("auth enable command does not accept any arguments")
     with ctl.client() as client:
         if ctl.dry_run:
-            ctl.plan("switch authentication on")
+            ctl.plan("enable authentication")
             return
         try:
             client.exchange(methods.AUTH_ENABLE, rpc.AuthEnableRequest())
@@ -59,12 +59,12 @@ def enable(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @ctl_command(changes=True, examples="backstay ctl --user root auth disable")
 @arguments("")
 def disable(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Switch authentication off."""
+    """Disable authentication."""
     if words:
         bad_arguments("auth disable command does not accept any arguments")
     with ctl.client() as client:
         response = ctl.change(
-            client, methods.AUTH_DISABLE, rpc.AuthDisableRequest(), "switch authentication off", forms=tuple(EtcdFormat)
+            client, methods.AUTH_DISABLE, rpc.AuthDisableRequest(), "disable authentication", forms=tuple(EtcdFormat)
         )
     if response is not None:
         say("Authentication Disabled")
@@ -73,7 +73,7 @@ def disable(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @ctl_command(examples="backstay ctl auth status")
 @arguments("")
 def status(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Print whether authentication is on, and the revision of users and roles."""
+    """Print whether authentication is enabled, and the current auth revision."""
     if words:
         bad_arguments("auth status command does not accept any arguments")
     with ctl.client() as client:
@@ -96,10 +96,10 @@ _LISTED = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.PROTOBUF, EtcdFormat.Y
 @flag(
     "--interactive",
     default=True,
-    help="Ask for the password on the terminal (the default). With --interactive=false, read it from standard input.",
+    help="Prompt for the password (the default). With --interactive=false, read it from standard input.",
 )
-@text("--new-user-password", help="The password; the argument then has only the name.")
-@flag("--no-password", help="Create a user that can only use a certificate.")
+@text("--new-user-password", help="The new user's password; if set, the argument must contain only the name.")
+@flag("--no-password", help="Create a user without a password, for certificate authentication only.")
 def add_user(*, ctl: Ctl, words: tuple[str, ...], interactive: bool, new_user_password: str, no_password: bool) -> None:
     """Add a user."""
     if len(words) != 1:
@@ -136,7 +136,7 @@ def delete_user(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 
 @ctl_command(examples="backstay ctl user get reader --detail")
 @arguments("NAME")
-@flag("--detail", help="Print the permissions of the user's roles, too.")
+@flag("--detail", help="Also print the permissions of the user's roles.")
 def get_user(*, ctl: Ctl, words: tuple[str, ...], detail: bool) -> None:
     """Print the roles of a user."""
     if len(words) != 1:
@@ -180,10 +180,10 @@ def list_users(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @flag(
     "--interactive",
     default=True,
-    help="Ask for the password on the terminal (the default). With --interactive=false, read it from standard input.",
+    help="Prompt for the password (the default). With --interactive=false, read it from standard input.",
 )
 def change_password(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> None:
-    """Give a user a new password."""
+    """Change a user's password."""
     if len(words) != 1:
         bad_arguments("user passwd command requires user name as its argument")
     (name,) = words
@@ -197,13 +197,13 @@ def change_password(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> N
 @ctl_command(changes=True, examples="backstay ctl user grant-role reader reading")
 @arguments("NAME ROLE")
 def grant_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Give a user a role."""
+    """Grant a role to a user."""
     if len(words) != 2:
         bad_arguments("user grant command requires user name and role name as its argument")
     name, role = words
     with ctl.client() as client:
         request = rpc.AuthUserGrantRoleRequest(user=name, role=role)
-        response = ctl.change(client, methods.USER_GRANT_ROLE, request, f"give the user {name} the role {role}")
+        response = ctl.change(client, methods.USER_GRANT_ROLE, request, f"grant the role {role} to the user {name}")
     if response is not None:
         ctl.show(done_answer(f"Role {role} is granted to user {name}", response, is_hex=ctl.is_hex))
 
@@ -211,13 +211,13 @@ def grant_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @ctl_command(changes=True, examples="backstay ctl user revoke-role reader reading")
 @arguments("NAME ROLE")
 def revoke_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Take a role from a user."""
+    """Revoke a role from a user."""
     if len(words) != 2:
         bad_arguments("user revoke-role requires user name and role name as its argument")
     name, role = words
     with ctl.client() as client:
         request = rpc.AuthUserRevokeRoleRequest(name=name, role=role)
-        response = ctl.change(client, methods.USER_REVOKE_ROLE, request, f"take the role {role} from the user {name}")
+        response = ctl.change(client, methods.USER_REVOKE_ROLE, request, f"revoke the role {role} from the user {name}")
     if response is not None:
         ctl.show(done_answer(f"Role {role} is revoked from user {name}", response, is_hex=ctl.is_hex))
 
@@ -255,7 +255,7 @@ def add_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @ctl_command(changes=True, examples="backstay ctl role delete reading")
 @arguments("ROLE")
 def delete_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Delete a role; users lose it."""
+    """Delete a role and revoke it from all users."""
     role = _role(words, "role delete command requires role name as its argument")
     with ctl.client() as client:
         request = rpc.AuthRoleDeleteRequest(role=role)
@@ -267,7 +267,7 @@ def delete_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @ctl_command(examples="backstay ctl role get reading")
 @arguments("ROLE")
 def get_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Print what a role permits."""
+    """Print the permissions of a role."""
     role = _role(words, "role get command requires role name as its argument")
     with ctl.client() as client:
         response = client.exchange(methods.ROLE_GET, rpc.AuthRoleGetRequest(role=role))
@@ -293,10 +293,10 @@ def list_roles(*, ctl: Ctl, words: tuple[str, ...]) -> None:
     """,
 )
 @arguments("ROLE read|write|readwrite KEY [END]")
-@flag("--prefix", help="Every key that begins with KEY.")
-@flag("--from-key", help="Every key from KEY on, in the order of bytes.")
+@flag("--prefix", help="Match all keys that start with KEY.")
+@flag("--from-key", help="Match all keys greater than or equal to KEY, in byte order.")
 def grant_permission(*, ctl: Ctl, words: tuple[str, ...], prefix: bool, from_key: bool) -> None:
-    """Permit a role to read or write a key or a range."""
+    """Grant a role read or write access to a key or a range of keys."""
     if len(words) < 3:
         bad_arguments("role grant command requires role name, permission type, and key [endkey] as its argument")
     role, kind, *range_words = words
@@ -306,7 +306,7 @@ def grant_permission(*, ctl: Ctl, words: tuple[str, ...], prefix: bool, from_key
     permission = auth.Permission(permType=_KINDS[kind.upper()], key=key, range_end=range_end)
     with ctl.client() as client:
         request = rpc.AuthRoleGrantPermissionRequest(name=role, perm=permission)
-        plan = f"permit the role {role} to {kind.lower()} {key_text(key)}"
+        plan = f"grant the role {role} {kind.lower()} permission on {key_text(key)}"
         response = ctl.change(client, methods.ROLE_GRANT_PERMISSION, request, plan)
     if response is not None:
         ctl.show(done_answer(f"Role {role} updated", response, is_hex=ctl.is_hex))
@@ -314,17 +314,17 @@ def grant_permission(*, ctl: Ctl, words: tuple[str, ...], prefix: bool, from_key
 
 @ctl_command(changes=True, examples="backstay ctl role revoke-permission reading app/ --prefix")
 @arguments("ROLE KEY [END]")
-@flag("--prefix", help="Every key that begins with KEY.")
-@flag("--from-key", help="Every key from KEY on, in the order of bytes.")
+@flag("--prefix", help="Match all keys that start with KEY.")
+@flag("--from-key", help="Match all keys greater than or equal to KEY, in byte order.")
 def revoke_permission(*, ctl: Ctl, words: tuple[str, ...], prefix: bool, from_key: bool) -> None:
-    """Take the permission with exactly this range from a role."""
+    """Revoke a role's permission for exactly this key or range."""
     if len(words) < 2:
         bad_arguments("role revoke-permission command requires role name and key [endkey] as its argument")
     role, *range_words = words
     key, range_end = _range(range_words, prefix=prefix, from_key=from_key)
     with ctl.client() as client:
         request = rpc.AuthRoleRevokePermissionRequest(role=role, key=key, range_end=range_end)
-        plan = f"take from the role {role} the permission for {key_text(key)}"
+        plan = f"revoke the permission on {key_text(key)} from the role {role}"
         response = ctl.change(client, methods.ROLE_REVOKE_PERMISSION, request, plan)
     if response is not None:
         ctl.show(done_answer(revoked_sentence(role, range_words[0], range_end), response, is_hex=ctl.is_hex))

@@ -32,8 +32,11 @@ _ENOUGH, _SLOWEST_SECONDS, _DEVIATION_SECONDS = 0.9, 0.5, 0.1
 _BUSY = 0.9
 _MEMORY = "process_resident_memory_bytes"
 _LOADS = {"small": "s", "medium": "m", "large": "l", "xLarge": "xl"}
-_LOAD_HELP = "The load: s(mall), m(edium), l(arge), xl(arge)."
-_COMPACT_HELP, _DEFRAG_HELP = "Compact the history of all keys afterwards.", "Rewrite the databases afterwards."
+_LOAD_HELP = "The workload size: s(mall), m(edium), l(arge) or xl(arge)."
+_COMPACT_HELP, _DEFRAG_HELP = (
+    "Compact the history of all keys after the test.",
+    "Defragment the databases after the test.",
+)
 
 
 class _Size(NamedTuple):
@@ -50,7 +53,7 @@ _SCALE = {"s": _Size(50, 10_000), "m": _Size(200, 100_000), "l": _Size(500, 1_00
 @ctl_command(changes=True, examples="backstay ctl check perf --load m")
 @arguments("")
 @text("--load", default="s", help=_LOAD_HELP, metavar="s|m|l|xl")
-@text("--prefix", default="/etcdctl-check-perf/", help="The prefix for the keys of the check.", metavar="PREFIX")
+@text("--prefix", default="/etcdctl-check-perf/", help="The prefix for the keys written by the test.", metavar="PREFIX")
 @flag("--auto-compact", help=_COMPACT_HELP)
 @flag("--auto-defrag", help=_DEFRAG_HELP)
 @flag("--allow-unsaved", help=ALLOW_UNSAVED_HELP)
@@ -64,10 +67,10 @@ def performance(
     auto_defrag: bool,
     allow_unsaved: bool,
 ) -> int:
-    """Write keys at a steady rate for a minute, and check whether the cluster is fast enough."""
+    """Write keys at a steady rate for one minute and check whether the cluster's performance is adequate."""
     size = _size(_PERF, load)
     if ctl.dry_run:
-        ctl.plan(f"put {size.puts} keys a second below {prefix} for a minute, and delete them")
+        ctl.plan(f"write {size.puts} keys per second under {prefix} for one minute and then delete them")
         return 0
     wanted = PutLoad(prefix.encode(), size.clients, 256, 1024, seconds=_SECONDS, rate=size.puts)
     with ctl.client() as client:
@@ -99,14 +102,19 @@ def performance(
     passes = is_clean and not found.failures and all(is_good for is_good, _, _ in verdicts)
     say("PASS" if passes else "FAIL")
     if not passes and found.own_share > _BUSY:
-        ctl.reporting.warn("the CPU of this client limited the test: etcd may be faster than the result shows")
+        ctl.reporting.warn("the test was limited by this client's CPU, so etcd may be faster than the result shows")
     return 0 if passes else 1
 
 
 @ctl_command(changes=True, examples="backstay ctl check datascale --load s")
 @arguments("")
 @text("--load", default="s", help=_LOAD_HELP, metavar="s|m|l|xl")
-@text("--prefix", default="/etcdctl-check-datascale/", help="The prefix for the keys.", metavar="PREFIX")
+@text(
+    "--prefix",
+    default="/etcdctl-check-datascale/",
+    help="The prefix for the keys written by the test.",
+    metavar="PREFIX",
+)
 @flag("--auto-compact", help=_COMPACT_HELP)
 @flag("--auto-defrag", help=_DEFRAG_HELP)
 @flag("--allow-unsaved", help=ALLOW_UNSAVED_HELP)
@@ -120,10 +128,10 @@ def data_scale(
     auto_defrag: bool,
     allow_unsaved: bool,
 ) -> int:
-    """Write many keys, and print how much memory the first endpoint needs for them."""
+    """Write a large number of keys and print how much memory they use on the first endpoint."""
     size = _size(_SCALE, load)
     if ctl.dry_run:
-        ctl.plan(f"put {size.puts} keys of 1 KiB below {prefix}, and delete them")
+        ctl.plan(f"write {size.puts} keys of 1 KiB each under {prefix} and then delete them")
         return 0
     wanted = PutLoad(prefix.encode(), size.clients, 512, 512, keys=size.puts)
     with ctl.client() as client:
@@ -155,7 +163,7 @@ def _size(sizes: dict[str, _Size], load: str) -> _Size:
 def _refuse_keys(client: Client, prefix: str) -> None:
     request = rpc.RangeRequest(key=prefix.encode(), range_end=prefix_end(prefix.encode()), limit=1)
     if client.exchange(methods.RANGE, request).kvs:
-        refusal = f'prefix "{prefix}" has keys. The check would delete them: specify another --prefix'
+        refusal = f'prefix "{prefix}" has keys. The check would delete them, so specify a different --prefix'
         raise EtcdctlFailure(refusal, INVALID_INPUT)
 
 

@@ -66,7 +66,7 @@ def ctl_parameters(*, hidden: bool = False) -> list[click.Parameter]:
         kind=SwitchOption,
         section=OUTPUT,
         hidden=hidden,
-        help="Print keys, values and ids in hex, in the formats where etcdctl does.",
+        help="Print keys, values and IDs in hexadecimal, in the output formats for which etcdctl does so.",
     )
     # These options are accepted because scripts use them. They have no effect, because our client has no such limits.
     limits = [
@@ -87,16 +87,16 @@ def shared_ctl_parameters() -> list[click.Parameter]:
 PATH = "ctl"
 
 GROUPS = {
-    "ctl lease": "Leases, and the keys that expire with them",
-    "ctl endpoint": "Health, status and hash of each endpoint",
-    "ctl member": "The members of the cluster",
+    "ctl lease": "Manage leases",
+    "ctl endpoint": "Show the health, status or hash of each endpoint",
+    "ctl member": "Manage cluster membership",
     "ctl alarm": "List and clear alarms",
-    "ctl downgrade": "Prepare a downgrade to the previous release",
-    "ctl check": "Test the performance of a cluster",
+    "ctl downgrade": "Manage a downgrade to the previous release",
+    "ctl check": "Test cluster performance",
     "ctl snapshot": "Save, check and restore snapshots",
-    "ctl auth": "Switch authentication on and off",
-    "ctl user": "Users of etcd's own authentication",
-    "ctl role": "Roles, and what they permit",
+    "ctl auth": "Enable or disable authentication",
+    "ctl user": "Manage etcd users",
+    "ctl role": "Manage roles and their permissions",
 }
 
 
@@ -109,11 +109,11 @@ TABLE: tuple[CommandRow, ...] = (
     _entry("put", Section.KEY_VALUE, "Write a key", "ctl.kv:put"),
     _entry("del", Section.KEY_VALUE, "Delete a key or a range of keys", "ctl.kv:delete"),
     _entry("txn", Section.KEY_VALUE, "Apply several requests as one transaction", "ctl.txn"),
-    _entry("watch", Section.KEY_VALUE, "Print changes as they happen", "ctl.watch"),
-    _entry("compaction", Section.KEY_VALUE, "Remove the history before a revision", "ctl.kv:compaction"),
-    _entry("lease grant", Section.KEY_VALUE, "Make a lease", "ctl.lease:grant"),
-    _entry("lease revoke", Section.KEY_VALUE, "End a lease and delete its keys", "ctl.lease:revoke"),
-    _entry("lease timetolive", Section.KEY_VALUE, "Print the remaining time of a lease", "ctl.lease:time_to_live"),
+    _entry("watch", Section.KEY_VALUE, "Watch keys for changes", "ctl.watch"),
+    _entry("compaction", Section.KEY_VALUE, "Compact the history up to a revision", "ctl.kv:compaction"),
+    _entry("lease grant", Section.KEY_VALUE, "Create a lease", "ctl.lease:grant"),
+    _entry("lease revoke", Section.KEY_VALUE, "Revoke a lease and delete its keys", "ctl.lease:revoke"),
+    _entry("lease timetolive", Section.KEY_VALUE, "Print the remaining TTL of a lease", "ctl.lease:time_to_live"),
     _entry("lease list", Section.KEY_VALUE, "List all leases", "ctl.lease:list_leases"),
     _entry("lease keep-alive", Section.KEY_VALUE, "Renew a lease", "ctl.lease:keep_alive"),
     _entry("endpoint health", Section.CLUSTER, "Check whether each endpoint is healthy", "ctl.maintenance:health"),
@@ -122,12 +122,12 @@ TABLE: tuple[CommandRow, ...] = (
     _entry("member list", Section.CLUSTER, "List the members", "ctl.member:list_members"),
     _entry("member add", Section.CLUSTER, "Add a member", "ctl.member:add"),
     _entry("member remove", Section.CLUSTER, "Remove a member", "ctl.member:remove"),
-    _entry("member update", Section.CLUSTER, "Replace the peer addresses of a member", "ctl.member:update"),
-    _entry("member promote", Section.CLUSTER, "Give a learner a vote", "ctl.member:promote"),
+    _entry("member update", Section.CLUSTER, "Update a member's peer URLs", "ctl.member:update"),
+    _entry("member promote", Section.CLUSTER, "Promote a learner to a voting member", "ctl.member:promote"),
     _entry("alarm list", Section.CLUSTER, "List all alarms", "ctl.maintenance:list_alarms"),
     _entry("alarm disarm", Section.CLUSTER, "Clear all alarms", "ctl.maintenance:disarm"),
-    _entry("defrag", Section.CLUSTER, "Rewrite the database of each endpoint", "ctl.maintenance:defrag"),
-    _entry("move-leader", Section.CLUSTER, "Transfer the leadership to another member", "ctl.member:move_leader"),
+    _entry("defrag", Section.CLUSTER, "Defragment each endpoint's database", "ctl.maintenance:defrag"),
+    _entry("move-leader", Section.CLUSTER, "Transfer leadership to another member", "ctl.member:move_leader"),
     _entry(
         "downgrade validate",
         Section.CLUSTER,
@@ -140,41 +140,49 @@ TABLE: tuple[CommandRow, ...] = (
     _entry(
         "snapshot status",
         Section.CLUSTER,
-        "Print hash, revision, keys and size, as etcd does",
+        "Print a snapshot's hash, revision, key count and size",
         "snapshot.status:status",
     ),
     _entry(
         "snapshot restore",
         Section.CLUSTER,
-        "Make data directories of a new cluster from a snapshot",
+        "Restore a snapshot to data directories for a new cluster",
         "snapshot.restore",
     ),
-    _entry("check perf", Section.CLUSTER, "Test whether the cluster writes fast enough", "ctl.check:performance"),
-    _entry("check datascale", Section.CLUSTER, "Measure the memory that many keys need", "ctl.check:data_scale"),
-    _entry("lock", Section.CONCURRENCY, "Hold a lock by name", "ctl.lease:lock"),
-    _entry("elect", Section.CONCURRENCY, "Take part in an election, or watch one", "ctl.lease:elect"),
-    _entry("auth enable", Section.AUTHENTICATION, "Switch authentication on", "ctl.auth:enable"),
-    _entry("auth disable", Section.AUTHENTICATION, "Switch authentication off", "ctl.auth:disable"),
-    _entry("auth status", Section.AUTHENTICATION, "Print whether authentication is on", "ctl.auth:status"),
+    _entry("check perf", Section.CLUSTER, "Test the cluster's write performance", "ctl.check:performance"),
+    _entry(
+        "check datascale", Section.CLUSTER, "Measure memory usage for a large number of keys", "ctl.check:data_scale"
+    ),
+    _entry("lock", Section.CONCURRENCY, "Acquire a named lock", "ctl.lease:lock"),
+    _entry("elect", Section.CONCURRENCY, "Participate in or observe a leader election", "ctl.lease:elect"),
+    _entry("auth enable", Section.AUTHENTICATION, "Enable authentication", "ctl.auth:enable"),
+    _entry("auth disable", Section.AUTHENTICATION, "Disable authentication", "ctl.auth:disable"),
+    _entry("auth status", Section.AUTHENTICATION, "Print whether authentication is enabled", "ctl.auth:status"),
     _entry("user add", Section.AUTHENTICATION, "Add a user", "ctl.auth:add_user"),
     _entry("user delete", Section.AUTHENTICATION, "Delete a user", "ctl.auth:delete_user"),
     _entry("user get", Section.AUTHENTICATION, "Print the roles of a user", "ctl.auth:get_user"),
     _entry("user list", Section.AUTHENTICATION, "List all users", "ctl.auth:list_users"),
-    _entry("user passwd", Section.AUTHENTICATION, "Change the password of a user", "ctl.auth:change_password"),
-    _entry("user grant-role", Section.AUTHENTICATION, "Give a user a role", "ctl.auth:grant_role"),
-    _entry("user revoke-role", Section.AUTHENTICATION, "Take a role from a user", "ctl.auth:revoke_role"),
+    _entry("user passwd", Section.AUTHENTICATION, "Change a user's password", "ctl.auth:change_password"),
+    _entry("user grant-role", Section.AUTHENTICATION, "Grant a role to a user", "ctl.auth:grant_role"),
+    _entry("user revoke-role", Section.AUTHENTICATION, "Revoke a role from a user", "ctl.auth:revoke_role"),
     _entry("role add", Section.AUTHENTICATION, "Add a role", "ctl.auth:add_role"),
     _entry("role delete", Section.AUTHENTICATION, "Delete a role", "ctl.auth:delete_role"),
-    _entry("role get", Section.AUTHENTICATION, "Print what a role permits", "ctl.auth:get_role"),
+    _entry("role get", Section.AUTHENTICATION, "Print the permissions of a role", "ctl.auth:get_role"),
     _entry("role list", Section.AUTHENTICATION, "List all roles", "ctl.auth:list_roles"),
     _entry(
-        "role grant-permission", Section.AUTHENTICATION, "Permit a role a range of keys", "ctl.auth:grant_permission"
+        "role grant-permission",
+        Section.AUTHENTICATION,
+        "Grant a role access to a range of keys",
+        "ctl.auth:grant_permission",
     ),
     _entry(
-        "role revoke-permission", Section.AUTHENTICATION, "Take a permission from a role", "ctl.auth:revoke_permission"
+        "role revoke-permission",
+        Section.AUTHENTICATION,
+        "Revoke a permission from a role",
+        "ctl.auth:revoke_permission",
     ),
-    _entry("make-mirror", Section.UTILITY, "Keep the keys of this etcd in another one", "ctl.make_mirror"),
-    _entry("version", Section.UTILITY, "Print the matching release of etcdctl", "ctl.maintenance:version"),
+    _entry("make-mirror", Section.UTILITY, "Mirror keys to another etcd cluster", "ctl.make_mirror"),
+    _entry("version", Section.UTILITY, "Print the equivalent etcdctl version", "ctl.maintenance:version"),
 )
 
 command = CtlGroup(
@@ -182,9 +190,9 @@ command = CtlGroup(
     GROUPS,
     PATH,
     name=PATH,
-    help="""Run etcdctl 3.7's commands with backstay's own client. Most have the same flags, output and exit statuses.
+    help="""Run etcdctl 3.7 commands with backstay's built-in client. Most have the same flags, output and exit statuses.
 
-    Commands such as put and del have --dry-run. Without --endpoints, the etcd of this host is found automatically.
+    Commands such as put and del support --dry-run. Without --endpoints, the etcd on this host is detected automatically.
     """,
     params=shared_ctl_parameters(),
 )

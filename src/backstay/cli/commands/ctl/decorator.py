@@ -56,7 +56,7 @@ BAD_CONNECTION, INVALID_INPUT, BAD_FEATURE, INTERRUPTED, BAD_ARGUMENTS = 2, 3, 4
 CHANGE_FORMS = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.FIELDS, EtcdFormat.PROTOBUF, EtcdFormat.YAML)
 """The formats for answers to changes: all but a table."""
 
-ALLOW_UNSAVED_HELP = "Compact even if the latest changes cannot be saved in any repository of backstay.toml."
+ALLOW_UNSAVED_HELP = "Compact even if the latest changes cannot be saved to any repository in backstay.toml."
 
 _FORMAT_VARIABLES = ("BACKSTAY_OUTPUT", "ETCDCTL_WRITE_OUT")
 _HEX_VARIABLES = ("BACKSTAY_HEX", "ETCDCTL_HEX")

@@ -55,23 +55,28 @@ _TARGETS = {
     """
 )
 @arguments("KEY [RANGE_END]")
-@flag("--prefix", help="Every key that begins with KEY.")
-@flag("--from-key", help="Every key from KEY on, in the order of bytes.")
-@number("--limit", help="The largest number of keys; 0 is unlimited.")
-@text("--order", help="ASCEND or DESCEND.", metavar="ORDER")
-@text("--sort-by", help="CREATE, KEY, MODIFY, VALUE or VERSION.", metavar="TARGET")
-@number("--rev", help="As of this revision; 0 is the newest.")
-@flag("--keys-only", help="Leave the values out.")
-@flag("--count-only", help="Only print the number of keys; needs `-w fields`.")
-@flag("--print-value-only", help="Write the values alone; only with `-w simple`.")
-@text("--consistency", default="l", help="l: linearizable, s: serializable, one member's own view.", metavar="l|s")
-@flag("--stream", help="Let etcd 3.7 send the answer in several parts.")
-@number("--min-mod-rev", help="Leave out keys whose last change was before this revision.")
-@number("--max-mod-rev", help="Leave out keys whose last change was after this revision.")
-@number("--min-create-rev", help="Leave out keys that were created before this revision.")
-@number("--max-create-rev", help="Leave out keys that were created after this revision.")
+@flag("--prefix", help="Match all keys that start with KEY.")
+@flag("--from-key", help="Match all keys greater than or equal to KEY, in byte order.")
+@number("--limit", help="The maximum number of keys to return; 0 means unlimited.")
+@text("--order", help="The sort order: ASCEND or DESCEND.", metavar="ORDER")
+@text("--sort-by", help="The field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION.", metavar="TARGET")
+@number("--rev", help="Read as of this revision; 0 means the latest.")
+@flag("--keys-only", help="Print only the keys, without their values.")
+@flag("--count-only", help="Print only the number of keys; requires `-w fields`.")
+@flag("--print-value-only", help="Print only the values; requires `-w simple`.")
+@text(
+    "--consistency",
+    default="l",
+    help="Read consistency: l (linearizable) or s (serializable, from one member's local data).",
+    metavar="l|s",
+)
+@flag("--stream", help="Stream the response in chunks (etcd 3.7).")
+@number("--min-mod-rev", help="Omit keys last modified before this revision.")
+@number("--max-mod-rev", help="Omit keys last modified after this revision.")
+@number("--min-create-rev", help="Omit keys created before this revision.")
+@number("--max-create-rev", help="Omit keys created after this revision.")
 def get(*, ctl: Ctl, words: tuple[str, ...], print_value_only: bool, stream: bool, **flags: Any) -> None:
-    """Print the key KEY with its value, or the keys of a range."""
+    """Print KEY and its value, or a range of keys."""
     request = get_request(words, **flags)
     if flags["count_only"] and ctl.form is not EtcdFormat.FIELDS:
         bad_arguments("--count-only is only for `--write-out=fields`")
@@ -93,15 +98,15 @@ def get(*, ctl: Ctl, words: tuple[str, ...], print_value_only: bool, stream: boo
     """,
 )
 @arguments("KEY [VALUE]")
-@text("--lease", default="0", help="Attach the key to this lease, in hex.", metavar="ID")
+@text("--lease", default="0", help="The hexadecimal ID of the lease to attach the key to.", metavar="ID")
 @flag("--prev-kv", help="Print the previous value.")
-@flag("--ignore-value", help="Keep the value that the key has.")
-@flag("--ignore-lease", help="Keep the lease that the key has.")
+@flag("--ignore-value", help="Keep the key's current value.")
+@flag("--ignore-lease", help="Keep the key's current lease.")
 def put(*, ctl: Ctl, words: tuple[str, ...], **flags: Any) -> None:
-    """Write VALUE, or standard input, to KEY."""
+    """Set KEY to VALUE, or to the contents of standard input."""
     request = put_request_of(words, sys.stdin.buffer.read, **flags)
     with ctl.client() as client:
-        plan = f"put {len(request.value)} bytes at {key_text(request.key)}"
+        plan = f"write {len(request.value)} bytes to {key_text(request.key)}"
         response = ctl.change(client, methods.PUT, request, plan)
     if response is not None:
         ctl.show(put_answer(response, is_hex=ctl.is_hex))
@@ -116,21 +121,21 @@ def put(*, ctl: Ctl, words: tuple[str, ...], **flags: Any) -> None:
     """,
 )
 @arguments("KEY [RANGE_END]")
-@flag("--prefix", help="Every key that begins with KEY.")
-@flag("--from-key", help="Every key from KEY on, in the order of bytes.")
+@flag("--prefix", help="Match all keys that start with KEY.")
+@flag("--from-key", help="Match all keys greater than or equal to KEY, in byte order.")
 @flag("--prev-kv", help="Print the deleted keys.")
 @flag(
     "--range",
     "is_range",
-    help="Skip the warning and the two-second wait that come before a deletion with RANGE_END.",
+    help="Skip the warning and two-second delay before deleting a range given by RANGE_END.",
 )
 def delete(*, ctl: Ctl, words: tuple[str, ...], is_range: bool, **flags: Any) -> None:
-    """Delete KEY, or the keys of a range."""
+    """Delete KEY or a range of keys."""
     request = del_request(words, **flags)
     if len(words) > 1 and not is_range and not ctl.dry_run:
         _warn_of_range(*words)
     with ctl.client() as client:
-        plan = "delete nothing"
+        plan = "delete 0 keys"
         if ctl.dry_run:
             range_end = bytes(request.range_end)
             matching = client.exchange(
@@ -151,10 +156,10 @@ def delete(*, ctl: Ctl, words: tuple[str, ...], is_range: bool, **flags: Any) ->
     """,
 )
 @arguments("REVISION")
-@flag("--physical", help="Wait until the old records are deleted from the database.")
+@flag("--physical", help="Wait until the old revisions have been physically removed from the database.")
 @flag("--allow-unsaved", help=ALLOW_UNSAVED_HELP)
 def compaction(*, ctl: Ctl, words: tuple[str, ...], physical: bool, allow_unsaved: bool) -> None:
-    """Remove the history before REVISION."""
+    """Compact the revision history up to REVISION."""
     if len(words) != 1:
         bad_arguments("compaction command needs 1 argument")
     try:
@@ -165,7 +170,7 @@ def compaction(*, ctl: Ctl, words: tuple[str, ...], physical: bool, allow_unsave
     with ctl.client() as client:
         ctl.save_history(client, revision, allow_unsaved=allow_unsaved)
         response = ctl.change(
-            client, methods.COMPACT, request, f"remove the history before revision {revision}", forms=tuple(EtcdFormat)
+            client, methods.COMPACT, request, f"compact the history before revision {revision}", forms=tuple(EtcdFormat)
         )
     if response is not None:
         say(f"compacted revision {revision}")

@@ -60,7 +60,7 @@ def grant(*, ctl: Ctl, words: tuple[str, ...]) -> None:
         raise EtcdctlFailure(f"bad TTL ({problem})", BAD_ARGUMENTS) from None
     with ctl.client() as client, _failing("failed to grant lease"):
         response = ctl.change(
-            client, methods.LEASE_GRANT, rpc.LeaseGrantRequest(TTL=ttl), f"grant a lease of {ttl} seconds"
+            client, methods.LEASE_GRANT, rpc.LeaseGrantRequest(TTL=ttl), f"grant a lease with a TTL of {ttl} seconds"
         )
     if response is not None:  # fmt: skip
         ctl.show(grant_answer(response, is_hex=ctl.is_hex))
@@ -69,7 +69,7 @@ def grant(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @ctl_command(changes=True, examples="backstay ctl lease revoke 7dbd9c1e0a2f4b11")
 @arguments("LEASE")
 def revoke(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """End LEASE now, and delete its keys."""
+    """Revoke LEASE and delete the keys attached to it."""
     if len(words) != 1:
         bad_arguments("lease revoke command needs 1 argument")
     lease = hex_argument(words[0], _BAD_ID)
@@ -82,9 +82,9 @@ def revoke(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 
 @ctl_command(failure=BAD_CONNECTION, examples="backstay ctl lease timetolive 7dbd9c1e0a2f4b11 --keys")
 @arguments("LEASE")
-@flag("--keys", "with_keys", help="List its keys.")
+@flag("--keys", "with_keys", help="Also list the keys attached to the lease.")
 def time_to_live(*, ctl: Ctl, words: tuple[str, ...], with_keys: bool) -> None:
-    """Print the granted and the remaining time of LEASE."""
+    """Print the granted and remaining TTL of LEASE."""
     if len(words) != 1:
         bad_arguments("lease timetolive command needs lease ID as argument")
     lease = hex_argument(words[0], _BAD_ID)
@@ -110,9 +110,9 @@ def list_leases(*, ctl: Ctl, words: tuple[str, ...]) -> None:
     """,
 )
 @arguments("LEASE")
-@flag("--once", help="Renew it once and end.")
+@flag("--once", help="Renew the lease once and exit.")
 def keep_alive(*, ctl: Ctl, words: tuple[str, ...], once: bool) -> None:
-    """Renew LEASE, over and over until it ends or the command is interrupted."""
+    """Keep renewing LEASE until it expires or is revoked, or the command is interrupted."""
     if len(words) != 1:
         bad_arguments("lease keep-alive command needs lease ID as argument")
     lease = hex_argument(words[0], _BAD_ID)
@@ -165,11 +165,11 @@ LOCK_TTL_SECONDS = 10
 @arguments("NAME [-- PROGRAM [ARGS]...]")
 @number("--ttl", default=LOCK_TTL_SECONDS, help="If this command is killed, the lock expires within INT seconds.")
 def lock(*, ctl: Ctl, words: tuple[str, ...], ttl: int) -> int:
-    """Hold the lock NAME until interrupted, or while PROGRAM runs.
+    """Acquire the lock NAME and hold it until interrupted, or while PROGRAM runs.
 
-    PROGRAM gets ETCD_LOCK_KEY and ETCD_LOCK_REV in its environment. The exit status is that of PROGRAM.
-    As with etcdctl, a signal to this command does not stop PROGRAM, and the lock is held until PROGRAM has ended. A signal
-    that comes while the command still waits for the lock ends it with status 1.
+    ETCD_LOCK_KEY and ETCD_LOCK_REV are set in PROGRAM's environment, and the command exits with PROGRAM's exit status. As with
+    etcdctl, sending a signal to this command does not stop PROGRAM, and the lock is held until PROGRAM exits. If the command
+    receives a signal while waiting for the lock, it exits with status 1.
     """
     if not words:
         bad_arguments("lock takes a lock name argument and an optional command to execute")
@@ -179,7 +179,7 @@ def lock(*, ctl: Ctl, words: tuple[str, ...], ttl: int) -> int:
             _hold(ctl, candidate, "session expired")
             return 0
         candidate.session.on_lost(
-            lambda: say(f"warning: the lock {name} is lost, but the program still runs", err=True)
+            lambda: say(f"warning: the lock {name} was lost, but the program is still running", err=True)
         )
         variables = {"ETCD_LOCK_KEY": golang.text_of(candidate.key), "ETCD_LOCK_REV": str(header.revision)}
         with uninterrupted():
@@ -197,9 +197,9 @@ def lock(*, ctl: Ctl, words: tuple[str, ...], ttl: int) -> int:
     """
 )
 @arguments("ELECTION [PROPOSAL]")
-@flag("--listen", "-l", help="Only print the leaders as they change.")
+@flag("--listen", "-l", help="Observe the election and print each new leader, without participating.")
 def elect(*, ctl: Ctl, words: tuple[str, ...], listen: bool) -> int:
-    """Enter ELECTION with the value PROPOSAL. Once elected, lead until interrupted."""
+    """Campaign in ELECTION with the value PROPOSAL. Once elected, remain the leader until interrupted."""
     if not 1 <= len(words) <= 2:
         bad_arguments("elect takes one election name argument and an optional proposal argument")
     if len(words) == 1 and not listen:

@@ -43,7 +43,7 @@ CLUSTER_HELP = "Use the endpoints of all members instead of --endpoints."
 @arguments("")
 @flag("--cluster", help=CLUSTER_HELP)
 def health(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> None:
-    """Check that each endpoint answers a linearizable read and has no alarm."""
+    """Check that each endpoint can serve a linearizable read and has no active alarms."""
     ctl.require(EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.TABLE, EtcdFormat.FIELDS, EtcdFormat.YAML)
     with (
         ctl.endpoint_clients(of_cluster=cluster or ctl.asks_cluster) as clients,
@@ -69,8 +69,8 @@ def health(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> None:
 def status(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> int:
     """Print the status of each endpoint.
 
-    The items of a line are endpoint, id, version, storage version, size, size in use, unused share, quota,
-    leader, learner, raft term, index, applied index, errors, target of a downgrade, downgrade enabled.
+    Each line contains the following fields: endpoint, ID, version, storage version, database size, size in use, percentage not in
+    use, quota, is leader, is learner, Raft term, Raft index, applied index, errors, downgrade target version and downgrade enabled.
     """
     answers, failed = _of_each(
         ctl, cluster or ctl.asks_cluster, "status", lambda client: client.exchange(methods.STATUS, rpc.StatusRequest())
@@ -87,10 +87,10 @@ def status(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> int:
 )
 @arguments("")
 @flag("--cluster", help=CLUSTER_HELP)
-@number("--rev", help="Hash the history up to this revision; 0 is the newest.")
+@number("--rev", help="Hash the history up to this revision; 0 means the latest.")
 def hashkv(*, ctl: Ctl, words: tuple[str, ...], cluster: bool, rev: int) -> None:
-    """Print the hash of each endpoint's keys. Members with the same data have the same hash, at the same revision and after
-    the same compaction.
+    """Print the hash of each endpoint's keys. Members with identical data have the same hash, provided that the revision and the
+    compact revision are the same.
     """
     answers, failed = _of_each(
         ctl,
@@ -113,11 +113,11 @@ def hashkv(*, ctl: Ctl, words: tuple[str, ...], cluster: bool, rev: int) -> None
 @arguments("")
 @flag("--cluster", help=CLUSTER_HELP)
 def defrag(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> int:
-    """Rewrite the database of each endpoint, one after the other. A member does not serve during this time."""
+    """Defragment each endpoint in turn. A member does not serve requests while it is being defragmented."""
     failures = 0
     with ctl.endpoint_clients(of_cluster=cluster) as clients:
         if ctl.dry_run:
-            ctl.plan(f"defragment {', '.join(text for text, _ in clients)}, one after the other")
+            ctl.plan(f"defragment {', '.join((text for text, _ in clients))}, one at a time")
             return 0
         for text, client in clients:
             begun = time.monotonic()
@@ -179,7 +179,7 @@ _FORMS = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.PROTOBUF, EtcdFormat.YA
 @ctl_command(examples="backstay ctl alarm list")
 @arguments("")
 def list_alarms(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """List all active alarms with their members."""
+    """List all active alarms and the members that raised them."""
     if words:
         bad_arguments("alarm list command accepts no arguments")
     with ctl.client() as client:
@@ -190,7 +190,7 @@ def list_alarms(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @ctl_command(changes=True, examples="backstay ctl alarm disarm")
 @arguments("")
 def disarm(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Clear all alarms, and print them."""
+    """Clear all alarms and print the ones that were cleared."""
     if words:
         bad_arguments("alarm disarm command accepts no arguments")
     cleared = rpc.AlarmResponse()
@@ -223,14 +223,14 @@ def enable_downgrade(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @ctl_command(changes=True, examples="backstay ctl downgrade cancel")
 @arguments("")
 def cancel_downgrade(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Cancel an enabled downgrade."""
+    """Cancel a downgrade that is in progress."""
     _downgrade(ctl, rpc.DowngradeRequest.CANCEL, "cancel", "")
 
 
 @ctl_command(examples="backstay ctl version")
 @arguments("")
 def version(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Print the matching release of etcdctl, the version of the API, and that of backstay."""
+    """Print the equivalent etcdctl version, the API version and the backstay version."""
     say(f"etcdctl version: {SPOKEN_RELEASE}\nAPI version: {API_VERSION}\nbackstay version: {backstay.__version__}")
 
 

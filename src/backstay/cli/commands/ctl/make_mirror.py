@@ -35,21 +35,21 @@ REPORT_SECONDS = 30.0
     """,
 )
 @arguments("DESTINATION")
-@text("--prefix", help="Copy only keys that begin with this.")
-@number("--rev", help="Do not copy existing keys; start with the changes of this revision.")
+@text("--prefix", help="Mirror only keys that start with this prefix.")
+@number("--rev", help="Start mirroring changes from this revision instead of copying existing keys.")
 @number(
     "--max-txn-ops",
     default=DEFAULT_OPERATIONS,
-    help="The largest number of operations in one transaction at the destination.",
+    help="The maximum number of operations per transaction at the destination.",
 )
-@text("--dest-prefix", help="At the destination, keys begin with this instead of --prefix.")
+@text("--dest-prefix", help="Replace --prefix with this prefix at the destination.")
 @flag("--no-dest-prefix", help="Remove the prefix at the destination.")
-@text("--dest-cacert", help="The CA that signed the destination's certificate.", metavar="FILE")
+@text("--dest-cacert", help="The CA certificate used to verify the destination.", metavar="FILE")
 @text("--dest-cert", help="The client certificate for the destination.", metavar="FILE")
-@text("--dest-key", help="The key of that certificate.", metavar="FILE")
-@text("--dest-user", help="The user of the destination's own authentication.", metavar="NAME[:PASSWORD]")
-@text("--dest-password", help="The password; --dest-user then has only the name.")
-@flag("--dest-insecure-transport", default=True, help="Allow plain text to the destination; the default.")
+@text("--dest-key", help="The private key for the destination's client certificate.", metavar="FILE")
+@text("--dest-user", help="The user name for etcd authentication at the destination.", metavar="NAME[:PASSWORD]")
+@text("--dest-password", help="The password for the destination; if set, --dest-user must contain only the name.")
+@flag("--dest-insecure-transport", default=True, help="Allow connections to the destination without TLS (the default).")
 def command(
     *,
     ctl: Ctl,
@@ -62,9 +62,9 @@ def command(
     dest_insecure_transport: bool,
     **destination: str,
 ) -> None:
-    """Copy the keys to DESTINATION, then every change, until interrupted. Prints the number of keys from time to time.
+    """Mirror keys to DESTINATION, then keep replicating changes until interrupted. The number of keys is printed periodically.
 
-    Leases are not copied, and other keys of DESTINATION do not change.
+    Leases are not copied, and other keys in DESTINATION are not modified.
     """
     if len(words) != 1:
         bad_arguments("make-mirror takes one destination argument")
@@ -77,7 +77,7 @@ def command(
         mirror = Mirror(source, target, golang.bytes_of(prefix), golang.bytes_of(renamed), max(max_txn_ops, 1))
         if ctl.dry_run:
             keys = sum(len(page.items) for page in source.kv.range_pages(mirror.prefix, keys_only=True))
-            ctl.plan(f"copy {keys} keys to {words[0]}, and then every change")
+            ctl.plan(f"copy {keys} keys to {words[0]} and then replicate every change")
             return
         log_in(target)
         _run(mirror, Revision(rev))

@@ -28,9 +28,14 @@ _FORMS = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.PROTOBUF, EtcdFormat.YA
 
 @ctl_command(examples="backstay ctl member list -w table")
 @arguments("")
-@text("--consistency", default="l", help="l: linearizable, s: serializable, one member's own view.", metavar="l|s")
+@text(
+    "--consistency",
+    default="l",
+    help="Read consistency: l (linearizable) or s (serializable, from one member's local data).",
+    metavar="l|s",
+)
 def list_members(*, ctl: Ctl, words: tuple[str, ...], consistency: str) -> None:
-    """List the members: id, status, name, peer addresses, client addresses, learner."""
+    """List the cluster members with their ID, status, name, peer URLs, client URLs and learner status."""
     request = rpc.MemberListRequest(linearizable=not is_serializable(consistency))
     with ctl.client() as client:
         response = client.exchange(methods.MEMBER_LIST, request)
@@ -45,10 +50,12 @@ def list_members(*, ctl: Ctl, words: tuple[str, ...], consistency: str) -> None:
     """,
 )
 @arguments("NAME")
-@text("--peer-urls", help="The peer addresses of the new member, comma-separated.", metavar="LIST")
-@flag("--learner", help="Add it as a learner, which receives the log without a vote.")
+@text("--peer-urls", help="Comma-separated peer URLs of the new member.", metavar="LIST")
+@flag("--learner", help="Add the member as a learner, which replicates the Raft log but does not vote.")
 def add(*, ctl: Ctl, words: tuple[str, ...], peer_urls: str, learner: bool) -> None:
-    """Add the member NAME to the cluster, before you start it, and print the variables for its environment."""
+    """Add a member called NAME to the cluster and print the environment variables needed to start it. Run this before starting
+    the member.
+    """
     if not words:
         bad_arguments("member name not provided")
     if len(words) > 1:
@@ -67,7 +74,7 @@ def add(*, ctl: Ctl, words: tuple[str, ...], peer_urls: str, learner: bool) -> N
 @ctl_command(changes=True, examples="backstay ctl member remove 8e9e05c52164694d --dry-run")
 @arguments("MEMBER")
 def remove(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Remove a member permanently. Its id is never used again."""
+    """Remove a member permanently. Its ID is never reused."""
     member = _member(words)
     with ctl.client() as client:
         request = rpc.MemberRemoveRequest(ID=member)
@@ -80,13 +87,13 @@ def remove(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 
 @ctl_command(changes=True, examples="backstay ctl member update 8e9e05c52164694d --peer-urls=https://10.0.0.9:2380")
 @arguments("MEMBER")
-@text("--peer-urls", help="The new peer addresses, comma-separated.", metavar="LIST")
+@text("--peer-urls", help="Comma-separated list of the new peer URLs.", metavar="LIST")
 def update(*, ctl: Ctl, words: tuple[str, ...], peer_urls: str) -> None:
-    """Replace a member's peer addresses."""
+    """Update a member's peer URLs."""
     member = _member(words)
     request = rpc.MemberUpdateRequest(ID=member, peerURLs=_urls(peer_urls))
     with ctl.client() as client:
-        plan = f"give the member {hex_id(member)} the peer addresses {peer_urls}"
+        plan = f"set the peer URLs of the member {hex_id(member)} to {peer_urls}"
         response = ctl.change(client, methods.MEMBER_UPDATE, request, plan, forms=_FORMS)
     if response is not None:
         ctl.show(changed_answer(member, "updated in", response, is_hex=ctl.is_hex))
@@ -95,12 +102,16 @@ def update(*, ctl: Ctl, words: tuple[str, ...], peer_urls: str) -> None:
 @ctl_command(changes=True, examples="backstay ctl member promote 8e9e05c52164694d")
 @arguments("MEMBER")
 def promote(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Turn an up-to-date learner into a voting member."""
+    """Promote a learner that has caught up to a voting member."""
     member = _member(words)
     with ctl.client() as client:
         request = rpc.MemberPromoteRequest(ID=member)
         response = ctl.change(
-            client, methods.MEMBER_PROMOTE, request, f"give the learner {hex_id(member)} a vote", forms=_FORMS
+            client,
+            methods.MEMBER_PROMOTE,
+            request,
+            f"promote the learner {hex_id(member)} to a voting member",
+            forms=_FORMS,
         )
     if response is not None:
         ctl.show(changed_answer(member, "promoted in", response, is_hex=ctl.is_hex))
@@ -109,7 +120,7 @@ def promote(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @ctl_command(changes=True, examples="backstay ctl move-leader 8e9e05c52164694d")
 @arguments("MEMBER")
 def move_leader(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """Transfer the leadership to MEMBER. --endpoints must include the present leader."""
+    """Transfer leadership to MEMBER. --endpoints must include the current leader."""
     if len(words) != 1:
         bad_arguments("move-leader command needs 1 argument")
     try:
@@ -126,7 +137,7 @@ def move_leader(*, ctl: Ctl, words: tuple[str, ...]) -> None:
                 raise EtcdctlFailure(error_message(problem), 1) from problem
             if status.header.member_id == status.leader:
                 request = rpc.MoveLeaderRequest(targetID=target)
-                plan = f"move the leadership from {hex_id(status.leader)} to {hex_id(target)}"
+                plan = f"transfer leadership from {hex_id(status.leader)} to {hex_id(target)}"
                 response = ctl.change(client, methods.MOVE_LEADER, request, plan, forms=_FORMS)
                 break
         else:

@@ -131,17 +131,18 @@ def _invalid(sentence: str) -> EtcdctlFailure:
     changes=True,
     examples="""
     backstay ctl txn --interactive
-    # if the key is absent, write it; else print it
+    # create the key if it does not exist; otherwise print it
     printf 'create("lock") = "0"\\n\\nput lock me\\n\\nget lock\\n\\n' | backstay ctl txn
     """,
 )
 @arguments("< LINES")
 @flag("--interactive", "-i", help="Print a prompt before each block.")
 def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> None:
-    """Read comparisons and requests from standard input, and apply them as one transaction.
+    """Read comparisons and requests from standard input and apply them as a single transaction.
 
-    The input has three blocks, each ended by an empty line. The first has comparisons, such as `mod("key") > "0"`. The second has
-    the requests (get, put, del) that run if all comparisons are true. The third has the requests that run otherwise.
+    The input consists of three blocks, each terminated by an empty line. The first contains comparisons, such as `mod("key") >
+    "0"`. The second contains the requests (get, put, del) to run if all comparisons are true, and the third contains the requests
+    to run otherwise.
     """
     if words:
         bad_arguments("txn command does not accept argument")
@@ -155,7 +156,7 @@ def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> None:
         compare = block("compares:", comparison)
         success = block("success requests (get, put, del):", operation)
         failure = block("failure requests (get, put, del):", operation)
-        plan = f"compare {len(compare)} conditions, then run {len(success)} or else {len(failure)} requests"
+        plan = f"evaluate {len(compare)} conditions, then run {len(success)} requests on success or {len(failure)} on failure"
         response = ctl.change(client, methods.TXN, txn_request(compare, success, failure), plan)
     if response is not None:
         ctl.show(transaction_answer(response, is_hex=ctl.is_hex))

@@ -150,16 +150,16 @@ class ProgramFailed(Exception):
     """,
 )
 @arguments("[KEY [RANGE_END]] [-- PROGRAM [ARGS]...]")
-@flag("--interactive", "-i", help="Read lines `watch ...` and `progress` from standard input.")
-@flag("--prefix", help="Every key that begins with KEY.")
-@number("--rev", help="Start with the changes of this revision; 0 means from now on.")
+@flag("--interactive", "-i", help="Read `watch ...` and `progress` commands from standard input.")
+@flag("--prefix", help="Match all keys that start with KEY.")
+@number("--rev", help="Start watching from this revision; 0 means from now.")
 @flag("--prev-kv", help="Also print the previous value.")
-@flag("--progress-notify", help="Print the present revision while nothing changes.")
+@flag("--progress-notify", help="Periodically print the current revision while there are no changes.")
 def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool, **flags: Any) -> int:
-    """Print the changes of KEY, or of a range, as they happen, until interrupted.
+    """Watch KEY or a range of keys and print each change until interrupted.
 
-    For each event, PROGRAM runs with the variables ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE.
-    All but the revision include quote marks.
+    PROGRAM is run for each event with the environment variables ETCD_WATCH_REVISION, ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and
+    ETCD_WATCH_VALUE. All values except the revision are enclosed in quotation marks.
     """
     environment = invocation.current().environment
     key, range_end = environment.get(KEY_VARIABLE, ""), environment.get(RANGE_END_VARIABLE, "")

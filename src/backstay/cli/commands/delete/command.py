@@ -32,20 +32,22 @@ _MOST_NAMED = 5
 @copies_argument(most_following=None)
 @click.argument("backups", metavar="BACKUP...", nargs=-1)
 def command(call: RepositoryCall, *, backups: tuple[str, ...], cluster: str) -> int:
-    """Delete backups in every copy, or only in REPO. BACKUP is an id from `backstay list`, or a tag or a time that fits one backup.
+    """Delete backups from every repository, or only from REPO. BACKUP is an ID from `backstay list`, or a tag or time that matches
+    exactly one backup.
 
-    The backup leaves the list at once, and this host deletes its files after a day. Until then, `backstay retention undelete`
-    brings it back. The plan says where the same data remains, and until when. No identity (secret key) is needed.
+    The backup is removed from the list immediately, and this host deletes its files after one day. Until then, you can recover it
+    with `backstay retention undelete`. The plan shows where the same data is still stored, and until when. No identity (private
+    key) is required.
 
-    The exit status is 9 if a hold or the storage's lock protects the backup, or if no good backup is newer. Then nothing changes.
-    It is 3 if a copy could not be reached.
+    If the backup is protected by a hold or a storage lock, or if there is no newer valid backup, the command makes no changes and
+    exits with status 9. The exit status is 3 if a repository is unreachable.
 
     To delete a key in a running etcd, use `backstay del`.
     """
     if not backups:
         raise errors.Usage(
-            "you must specify the backup",
-            next_step=advice("choose an id from `backstay list`; `backstay del KEY` deletes a key in etcd"),
+            "you must specify which backup to delete",
+            next_step=advice("choose an ID from `backstay list`; to delete a key in etcd, use `backstay del KEY`"),
         )
     copies = call.all_copies(cluster)
     chosen = _choose(copies, backups, call.now())
@@ -64,7 +66,7 @@ def command(call: RepositoryCall, *, backups: tuple[str, ...], cluster: str) -> 
 
     marked = copies.run_on(chosen, lambda place, own: place.mark(own))
     call.show(report.as_data(marked), lambda: report.result_text(marked, with_remainders=call.yes))
-    return warn_of_failures(copies, call.reporting, "may still have the backup", again=report.repetition)
+    return warn_of_failures(copies, call.reporting, "may still contain the backup", again=report.repetition)
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:
@@ -77,7 +79,7 @@ def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Back
         )
     existing = in_state(chosen, State.KEPT, State.MARKED)
     if not existing:
-        gone = errors.PointNotFound(f"the backup {words[0]} is already deleted", next_step="nothing is left to do")
+        gone = errors.PointNotFound(f"the backup {words[0]} has already been deleted", next_step="no action is needed")
         raise next(iter(copies.failures.values()), gone)
     return existing
 
@@ -86,12 +88,12 @@ def _only_match(copies: AllCopies, word: str, now: datetime) -> Backup:
     found = named_backups(copies.backups, word, now)
     if not found:
         problem = copies.not_found(word)
-        problem.next_step = advice("{}; `backstay del KEY` deletes a key in etcd", problem.next_step)
+        problem.next_step = advice("{}; to delete a key in etcd, use `backstay del KEY`", problem.next_step)
         raise problem
     if len(found) > 1:
         raise errors.PointNotFound(
-            f"`{word}` fits {len(found)} backups",
-            why="the newest are " + ", ".join(backup.first.id for backup in found[-_MOST_NAMED:]),
-            next_step="write the id of each backup that you mean",
+            f"`{word}` matches {len(found)} backups",
+            why="the most recent matches are " + ", ".join(backup.first.id for backup in found[-_MOST_NAMED:]),
+            next_step="specify the ID of each backup that you want to delete",
         )
     return found[0]

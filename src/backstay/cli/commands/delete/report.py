@@ -58,8 +58,8 @@ class DeletionReport:
 
     def plan_text(self) -> str:
         """What would be deleted, and what would remain."""
-        lines = [f"This deletes {self._subject} from {enumerated(self.plans)}. You can undo that for a day."]
-        lines += [f"{name} cannot be changed now." for name in self.copies.failures]
+        lines = [f"This will delete {self._subject} from {enumerated(self.plans)}. You can undo this within one day."]
+        lines += [f"{name} cannot be modified at the moment." for name in self.copies.failures]
         return "\n\n".join([wrapped_lines("\n".join(lines)), self._remainders_text()]) + "\n"
 
     def result_text(self, marked: Mapping[str, datetime], *, with_remainders: bool) -> str:
@@ -67,7 +67,7 @@ class DeletionReport:
         lines = [
             f"Deleted {self._subject} from {enumerated(marked)}.",
             *self._sweep_lines(marked),
-            f"To undo it before that:  {suggest(OWN, 'backstay retention undelete {}', self._arguments)}",
+            f"To undo the deletion before then:  {suggest(OWN, 'backstay retention undelete {}', self._arguments)}",
         ]
         parts = (
             wrapped_lines("\n".join(lines)),
@@ -87,13 +87,13 @@ class DeletionReport:
     @property
     def _subject(self) -> str:
         times = enumerated(moment(backup.first.time) for backup in self.backups)
-        return f"the {plural(len(self.backups), 'backup')} of {times}"
+        return f"the {plural(len(self.backups), 'backup')} from {times}"
 
     def _sweep_lines(self, marked: Mapping[str, datetime]) -> Iterator[str]:
         after = moment(min(marked.values()))
         by_hand = [name for name in marked if not self.plans[name].is_swept_by_runs]
         if len(by_hand) < len(marked):
-            yield f"This host removes the files with a scheduled backup after {after}."
+            yield f"This host will remove the files during a scheduled backup after {after}."
         for name in by_hand:
             sweep = suggest(OWN, "backstay retention sweep {}", name)
             yield f"To remove the files in {name}, run `{sweep}` on this host after {after}."
@@ -110,10 +110,13 @@ class DeletionReport:
             for text, names in places.items()
         ]
         buckets = [name for name in self.plans if _is_bucket(self.copies.location_of(name))]
-        sentences += [f"If {name} keeps old versions of files, only its own rules delete those." for name in buckets]
+        sentences += [
+            f"If {name} has versioning enabled, old object versions are deleted only by the bucket's own rules."
+            for name in buckets
+        ]
         if self.repository:
-            sentences.append("Copies in other places are not changed.")
-        return f"The same data can remain, so replace a secret that has leaked:\n{bullets(sentences)}"
+            sentences.append("Copies in other repositories are not affected.")
+        return f"The same data may remain elsewhere, so rotate any leaked secrets:\n{bullets(sentences)}"
 
     def _shared_files_lines(self) -> Iterator[str]:
         remainders = (one for plan in self.plans.values() for one in plan.remainders)
@@ -121,14 +124,17 @@ class DeletionReport:
         sharing = {name for one in shared for name in one.backups}
         ids = [backup.first.id for backup in self.copies.backups if any(map(backup.has_id, sharing))]
         if 0 < len(ids) <= _MOST_IDS and not any(one.is_held for one in shared):
-            yield "To free the shared files too, make a new full backup, and delete those that build on them:"
+            yield "To remove the shared files as well, take a new full backup and delete the backups that depend on them:"
             yield f"  {_backup_command(self.copies, self.repository, self.backups[0].first.cluster)}"
             yield f"  {suggest(OWN, 'backstay delete {}', self._with_repository(ids))}"
 
     def _other_hosts_lines(self) -> Iterator[str]:
         hosts = dict.fromkeys(host for plan in self.plans.values() for host in plan.other_hosts)
         if hosts:
-            yield "Other hosts cannot tell you from a thief, and warn until the files are gone, unless you confirm it there:"
+            yield (
+                "Other hosts treat this deletion as a possible attack and will warn about it until the files are "
+                "removed. To confirm it on those hosts, run:"
+            )
         for host in hosts:
             yield f"  {on_host(host, suggest(OWN, 'sudo backstay delete {} --yes', self._arguments))}"
 
@@ -144,21 +150,24 @@ def _remainder_plain(remainder: Remainder) -> dict[str, Plain]:
 
 def _remainder_text(remainder: Remainder) -> str:
     count = len(remainder.backups)
-    until = "with no known end" if remainder.until is None else f"until about {day(remainder.until)}"
+    until = "with no known expiry date" if remainder.until is None else f"until about {day(remainder.until)}"
     if remainder.is_held:
-        until = "at least until a hold ends"
+        until = "at least until a hold is removed or expires"
     match remainder.holder:
         case Holder.SHARED_FILES:
-            return f"ALL of it stays in data files that {counted(count, 'later backup needs', 'later backups need')}, {until}."
+            return f"ALL of its data remains in files that {counted(count, 'later backup needs', 'later backups need')}, {until}."
         case Holder.LATER_BACKUPS:
-            subject = counted(count, "later backup has", "later backups have")
-            return f"{subject} what was still in etcd or its history, {until}."
+            subject = counted(count, "later backup contains", "later backups contain")
+            return f"{subject} any data that was still in etcd or its history, {until}."
         case Holder.EARLIER_BACKUPS:
-            return f"{counted(count, 'earlier backup has', 'earlier backups have')} what existed already, {until}."
+            return (
+                f"{counted(count, 'earlier backup contains', 'earlier backups contain')} any data that already "
+                f"existed at the time, {until}."
+            )
         case Holder.ARCHIVE:
             return (
-                f"The archive's files have each value that was written, {until}. "
-                "But the moments just before and after this backup may no longer restore."
+                f"The change archive keeps every value that was written, {until}. However, points in time just before "
+                "and after this backup may no longer be restorable."
             )
 
 
@@ -177,25 +186,25 @@ def refusal(copies: AllCopies, plans: Mapping[str, DeletionPlan], repository: st
     obstacles = [obstacle for plan in plans.values() for obstacle in plan.obstacles]
     first = obstacles[0]
     places = dict.fromkeys(one.copy.place for one in obstacles if one.protection is first.protection)
-    subject = f"the backup of {moment(first.copy.time)}"
+    subject = f"the backup from {moment(first.copy.time)}"
     step: str
     match first.protection:
         case Protection.HOLD:
             assert first.hold is not None
-            why = f"{subject} is held: {escaped(first.hold.reason)}"
+            why = f"{subject} is protected by a hold: {escaped(first.hold.reason)}"
             hold = arguments(filter(None, (repository, first.hold.id)))
-            step = advice("if nobody needs it, run `backstay hold remove {} --reason TEXT` first", hold)
+            step = advice("if it is no longer needed, run `backstay hold remove {} --reason TEXT` first", hold)
         case Protection.LOSS:
-            why = f"{subject} is held, because it is the last one before a loss of data"
+            why = f"{subject} is protected because it is the last backup before a data loss"
             step = _step_after_loss(first, repository)
         case Protection.LOCK:
             assert first.until is not None
-            why = f"the storage has locked {subject} until {moment(first.until)}"
+            why = f"{subject} is locked in the storage backend until {moment(first.until)}"
             step = _step_after_lock(plans)
         case Protection.LAST_GOOD:
-            why = f"{subject} is the last good one: no later backup is intact, current and as complete"
-            step = advice("make a new backup first: `{}`", _backup_command(copies, repository, first.copy.cluster))
-    return errors.BackupProtected(f"nothing was deleted: {why}", where=", ".join(places), next_step=step)
+            why = f"{subject} is the last good backup: no later backup is intact, up to date and equally complete"
+            step = advice("take a new backup first: `{}`", _backup_command(copies, repository, first.copy.cluster))
+    return errors.BackupProtected(f"no backups were deleted: {why}", where=", ".join(places), next_step=step)
 
 
 def _step_after_loss(obstacle: Obstacle, repository: str) -> str:
@@ -205,7 +214,9 @@ def _step_after_loss(obstacle: Obstacle, repository: str) -> str:
     else:
         hold = arguments(filter(None, (repository, obstacle.hold.id)))
         release = suggest(OWN, "backstay hold remove {} --reason TEXT", hold)
-    return advice("see the loss with `backstay status`; if nobody needs that data, run `{}` first", release)
+    return advice(
+        "run `backstay status` to review the data loss; if the data is no longer needed, run `{}` first", release
+    )
 
 
 def _step_after_lock(plans: Mapping[str, DeletionPlan]) -> str:
@@ -215,5 +226,8 @@ def _step_after_lock(plans: Mapping[str, DeletionPlan]) -> str:
         if not plan.obstacles
     ]
     if not free:
-        return "repeat the command after that time"
-    return advice("repeat the command after that time; to delete the other copies now, run `{}`", in_a_row(free))
+        return "run the command again after that time"
+    return advice(
+        "run the command again after that time; to delete the backup from the other repositories now, run `{}`",
+        in_a_row(free),
+    )

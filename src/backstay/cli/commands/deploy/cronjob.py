@@ -39,7 +39,7 @@ def secret_key(text: str, option: str) -> SecretKey | None:
         return None
     name, _, key = text.partition("/")
     if not name or not key or "/" in key:
-        raise errors.Usage(f"`{text}` does not have the form SECRET/KEY", where=option)
+        raise errors.Usage(f"`{text}` is not in the form SECRET/KEY", where=option)
     return SecretKey(name=name, key=key)
 
 
@@ -48,35 +48,39 @@ def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceO
     if not deployment.service_namespace:
         if service != ServiceOptions():
             raise errors.Usage(
-                "an option for an etcd behind a Service was given, but no endpoint is the name of a Service",
-                next_step="in backstay.toml, write the endpoint as http://SERVICE.NAMESPACE.svc:2379",
+                "an option for etcd behind a Service was given, but none of the endpoints is a Service name",
+                next_step="in backstay.toml, specify the endpoint as http://SERVICE.NAMESPACE.svc:2379",
             )
         return None
     for name, path, secret in zip(("cacert", "cert", "key"), deployment.tls_files, service.tls, strict=True):
         if secret is not None and not path:
             raise _refusal(
-                f"backstay.toml has no `{name}`", f"set `{name}` to the path at which the pods get that file"
+                f"`{name}` is not set in backstay.toml",
+                f"set `{name}` to the path at which the file should be mounted in the pods",
             )
         if secret is None and path and not path.startswith(f"{FILES}/"):
-            raise _refusal(f"the pods would lack {path}", f"add --{name}-secret SECRET/KEY")
+            raise _refusal(f"{path} would not be available in the pods", f"add --{name}-secret SECRET/KEY")
     if len(deployment.places) != bool(service.backups_claim):
         raise _refusal(
-            "a repository in a directory needs a claim, and a claim needs exactly one such repository",
-            "name the claim with --backups-claim, or use only buckets",
+            "a directory repository requires a PVC, and a PVC can be used only with exactly one directory repository",
+            "specify the PVC with --backups-claim, or use only buckets",
         )
     for authority in deployment.authorities:
         if not authority.is_relative_to(FILES):
-            raise _refusal(f"the pods would lack {authority}", f"put it into --files-secret, and name it below {FILES}")
+            raise _refusal(
+                f"{authority} would not be available in the pods",
+                f"add it to the Secret given in --files-secret and refer to it by its path under {FILES}",
+            )
     if deployment.companions or deployment.metrics is not None:
         raise _refusal(
-            "`companions`, `metrics_dir` and --metrics-dir need the files of a node",
-            "remove them; for metrics, set `push_to` in backstay.toml",
+            "`companions`, `metrics_dir` and --metrics-dir require access to a node's file system",
+            "remove these settings; to export metrics, set `push_to` in backstay.toml",
         )
     return service
 
 
 def _refusal(why: str, next_step: str) -> errors.BackstayError:
-    return errors.Usage("cannot create the pods for an etcd behind a Service", why=why, next_step=next_step)
+    return errors.Usage("cannot generate the pods for an etcd cluster behind a Service", why=why, next_step=next_step)
 
 
 @own_command(
@@ -92,15 +96,15 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
     default=IMAGE,
     show_default=True,
     metavar="REF",
-    help="The container image of backstay in your registry; `make image` builds the image.",
+    help="The backstay container image in your registry; build it with `make image`.",
 )
 @click.option(
     "--namespace",
     default=SYSTEM,
     show_default=True,
     metavar="NAME",
-    help="The namespace of the CronJob. Unless NAME is kube-system, the manifests create this namespace, with the Pod "
-    "Security level `privileged`.",
+    help="The namespace for the CronJob. Unless NAME is kube-system, the manifests create this namespace with the "
+    "`privileged` Pod Security level.",
 )
 @click.option(
     "--node",
@@ -112,95 +116,129 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
     "--tolerate",
     multiple=True,
     metavar="TAINT",
-    help="The key of a taint that the pods tolerate, such as node-role.kubernetes.io/control-plane; repeatable.",
+    help="The key of a taint for the pods to tolerate, such as node-role.kubernetes.io/control-plane; may be repeated.",
 )
 @click.option(
     "--schedule",
     default="",
     metavar="CRON",
-    help="When to check whether a backup is due, in the format of cron; by default computed from backstay.toml.",
+    help="A cron expression that sets when to check whether a backup is due. Default: derived from backstay.toml.",
 )
 @click.option(
     "--state-dir",
     default="",
     metavar="DIR",
-    help="The directory on the node for the signing key and for the state that backstay keeps between backups.",
+    help="The directory on the node for the signing key and the state that backstay keeps between backups.",
 )
 @click.option(
     "--metrics-dir",
     default="",
     metavar="DIR",
-    help="The directory on the node in which node_exporter looks for *.prom files, instead of `metrics_dir` in backstay.toml.",
+    help="The node_exporter textfile collector directory (*.prom files) on the node; overrides `metrics_dir` in "
+    "backstay.toml.",
 )
 @click.option(
     "--secret",
     default="",
     metavar="NAME",
-    help="The Secret with the credentials for the storages, if they need any; by default named like the CronJob.",
+    help="The Secret containing the storage credentials, if any are required. Default: the name of the CronJob.",
 )
 @click.option(
     "--signing-key-secret",
     default="",
     metavar="NAME",
-    help="The Secret with the file signing.key, which signs backups; needed if the state directory has no such file.",
+    help="The Secret containing signing.key, which is used to sign backups; required if the state directory does not "
+    "contain that file.",
 )
 @click.option(
     "--identity-secret",
     default="",
     metavar="NAME",
-    help="The Secret with the file operator.key, which decrypts backups. Adds a CronJob that runs drills and deletes "
-    "expired backups.",
+    help="The Secret containing operator.key, which is used to decrypt backups. Adds a CronJob that runs restore "
+    "tests and deletes expired backups.",
 )
 @click.option(
     "--files-secret",
     default="",
     metavar="NAME",
-    help=f"A Secret whose files the pods get in {FILES}, such as a key file of Google.",
+    help=f"A Secret to mount in the pods at {FILES}, for files such as a Google Cloud key file.",
 )
 @click.option(
     "--account-annotation",
     multiple=True,
     metavar="KEY=VALUE",
-    help="An annotation of the ServiceAccount, for a workload identity; repeatable.",
+    help="An annotation to add to the ServiceAccount, for workload identity; may be repeated.",
 )
-@click.option("--pod-label", multiple=True, metavar="KEY=VALUE", help="A further label of the pods; repeatable.")
+@click.option(
+    "--pod-label", multiple=True, metavar="KEY=VALUE", help="An additional label for the pods; may be repeated."
+)
 @click.option(
     "--cluster-dns",
     is_flag=True,
-    help="Resolve the names of Services. Then all names depend on the DNS of the cluster.",
+    help="Use the cluster DNS so that Service names can be resolved. All name resolution then depends on the cluster DNS.",
 )
 @click.option("--openshift", is_flag=True, help="Add the SecurityContextConstraints that the pods need on OpenShift.")
 @click.option(
-    "--pull-secret", default="", metavar="NAME", help="The Secret with the registry credentials to pull the image."
+    "--pull-secret",
+    default="",
+    metavar="NAME",
+    help="The Secret containing the registry credentials for pulling the image.",
 )
-@click.option("--memory", default="1Gi", show_default=True, metavar="SIZE", help="The memory limit of the container.")
+@click.option("--memory", default="1Gi", show_default=True, metavar="SIZE", help="The container's memory limit.")
 @click.option(
-    "--cpu", default="", metavar="CPUS", help="A CPU limit, such as 1 or 500m, if a quota of the namespace demands one."
+    "--cpu",
+    default="",
+    metavar="CPUS",
+    help="The container's CPU limit, such as 1 or 500m, in case a namespace quota requires one.",
 )
 @click.option(
     "--scratch-size",
     default="16Gi",
     show_default=True,
     metavar="SIZE",
-    help="The size limit of the temporary volume, which needs three times the size of etcd's database for a drill.",
+    help="The size limit of the temporary volume. A restore test needs three times the size of the etcd database.",
 )
-@click.option("--password-secret", default="", metavar="SECRET/KEY", help="The password of `user` in backstay.toml.")
 @click.option(
-    "--cacert-secret", default="", metavar="SECRET/KEY", help="For a Service: the file `cacert` of backstay.toml."
+    "--password-secret",
+    default="",
+    metavar="SECRET/KEY",
+    help="The Secret and key containing the password for `user` in backstay.toml.",
 )
-@click.option("--cert-secret", default="", metavar="SECRET/KEY", help="For a Service: the file `cert`.")
-@click.option("--key-secret", default="", metavar="SECRET/KEY", help="For a Service: the file `key`.")
 @click.option(
-    "--etcd-image", default="", metavar="REF", help="For a Service: the image of its etcd, which the drills start."
+    "--cacert-secret",
+    default="",
+    metavar="SECRET/KEY",
+    help="For etcd behind a Service, the Secret and key containing the `cacert` file from backstay.toml.",
+)
+@click.option(
+    "--cert-secret",
+    default="",
+    metavar="SECRET/KEY",
+    help="For etcd behind a Service, the Secret and key containing the `cert` file.",
+)
+@click.option(
+    "--key-secret",
+    default="",
+    metavar="SECRET/KEY",
+    help="For etcd behind a Service, the Secret and key containing the `key` file.",
+)
+@click.option(
+    "--etcd-image",
+    default="",
+    metavar="REF",
+    help="For etcd behind a Service, the etcd image to use for restore tests.",
 )
 @click.option(
     "--backups-claim",
     default="",
     metavar="NAME",
-    help="For a Service: the existing claim with a repository that is a directory.",
+    help="For etcd behind a Service, the existing PVC that holds a directory repository.",
 )
 @click.option(
-    "--storage-class", default="", metavar="NAME", help="For a Service: the class of the claim for backstay's state."
+    "--storage-class",
+    default="",
+    metavar="NAME",
+    help="For etcd behind a Service, the StorageClass of the PVC for backstay's state.",
 )
 @click.option(
     "--run-as",
@@ -208,7 +246,7 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
     default=SERVICE_USER,
     show_default=True,
     metavar="UID",
-    help="For a Service: the user of the pods.",
+    help="For etcd behind a Service, the user that the pods run as.",
 )
 @directory_option
 @click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
@@ -246,16 +284,16 @@ def cronjob(
     run_as: int,
     directory: Path | None,
 ) -> None:
-    """Print a CronJob that backs up the cluster from inside, with its ServiceAccount and ConfigMap, for `kubectl apply -f -`.
+    """Print the manifests for an in-cluster backup CronJob, including its ServiceAccount and ConfigMap, for `kubectl apply -f -`.
 
-    CLUSTER is a cluster in backstay.toml; the file goes into the ConfigMap, with a reference to a Secret in place of each webhook
-    URL. The pod runs on the nodes of etcd. It reads
-    certificates from its node, and keeps its state and local backups there. The output has no Secret; its first lines show how to
-    create the Secrets that the pod needs. Nothing is applied. If backstay.toml sets `archive` for the cluster, the output also has
-    a Deployment that stores every change.
+    CLUSTER is the name of a cluster in backstay.toml. That file is embedded in the ConfigMap, with each webhook URL replaced by a
+    reference to a Secret. The pod runs on the etcd nodes, reads the certificates from its node, and stores its state and local
+    backups there. The output does not include Secrets; its header comment shows how to create the ones that the pod needs. The
+    command does not apply the manifests. If backstay.toml sets `archive` for the cluster, the output also includes a Deployment for
+    continuous archiving.
 
-    If etcd is behind a Service (http://NAME.NAMESPACE.svc:2379), the pod is an ordinary one in that namespace. It passes the Pod
-    Security level `restricted`, and gets its files from Secrets and claims.
+    If etcd is behind a Service (http://NAME.NAMESPACE.svc:2379), the backup runs as an ordinary pod in that namespace. The pod
+    complies with the `restricted` Pod Security level and mounts its files from Secrets and PVCs.
     """
     deployment = deployment_of(
         chosen_file(config), cluster, state=state_dir, metrics=metrics_dir, default_state=Path(machine.SYSTEM_STATE)
@@ -279,7 +317,9 @@ def cronjob(
         if click.get_current_context().get_parameter_source("namespace") is ParameterSource.DEFAULT:
             namespace = deployment.service_namespace
         if (deployment.maintains or identity_secret) and not etcd_image:
-            call.reporting.warn("the drills cannot start an etcd: add --etcd-image with the image of that etcd")
+            call.reporting.warn(
+                "restore tests will not be able to start etcd; add --etcd-image with the image that your etcd cluster uses"
+            )
     options = PodOptions(
         image=image,
         namespace=namespace,
@@ -325,8 +365,8 @@ def _describe_alerts(receivers: Sequence[str], alerts: AlertSecret, options: Pod
     for receiver in resolve_receivers(receivers).receivers:
         if receiver.command:
             reporting.warn(
-                f"the pods can send alerts only if their image has the program `{receiver}`; alerts by mail or web hook need no "
-                "program"
+                f"the pods can send alerts only if their image contains the executable `{receiver}`; email and "
+                "webhook alerts do not require an executable"
             )
     if alerts.keys:
         create = create_alerts_secret(options, alerts.keys)
@@ -336,7 +376,7 @@ def _describe_alerts(receivers: Sequence[str], alerts: AlertSecret, options: Pod
 def _pairs(texts: tuple[str, ...], option: str) -> dict[str, str]:
     for text in texts:
         if text.find("=") < 1:
-            raise errors.Usage(f"`{text}` does not have the form KEY=VALUE", where=option)
+            raise errors.Usage(f"`{text}` is not in the form KEY=VALUE", where=option)
     return dict(text.split("=", 1) for text in texts)
 
 
@@ -349,7 +389,7 @@ def _schedule(text: str) -> str:
             f"`{text}` is not a valid cron schedule",
             where="--schedule",
             why=str(problem),
-            next_step="leave out --schedule: then backstay computes the schedule from backstay.toml",
+            next_step="omit --schedule to let backstay derive the schedule from backstay.toml",
         ) from problem
 
 
@@ -360,15 +400,16 @@ def _tell_changes_at_risk(options: PodOptions, deployment: Deployment, reporting
     if not deployment.keeps_changes:
         return
     pause = longest_pause(options.schedule or cron_text(deployment.timer_minutes))
-    at_risk = f"up to {span_text(deployment.rpo)} of changes are at risk in spite of `keep_changes`"
+    at_risk = f"up to {span_text(deployment.rpo)} of changes could be lost despite `keep_changes`"
     if pause >= _HISTORY_OF_KUBERNETES:
         reporting.warn(
-            f"{at_risk}: the pods start up to {span_text(pause)} apart, and Kubernetes compacts etcd's history after "
-            f"{span_text(_HISTORY_OF_KUBERNETES)}; add --schedule '*/2 * * * *'"
+            f"{at_risk}, because the pods start up to {span_text(pause)} apart and Kubernetes compacts etcd's history "
+            f"after {span_text(_HISTORY_OF_KUBERNETES)}; add --schedule '*/2 * * * *'"
         )
     if not (options.node or deployment.service_namespace):
         reporting.warn(
-            f"with several control planes, {at_risk}: a pod lacks the state of the other nodes; add --node NAME"
+            f"with several control-plane nodes, {at_risk}, because a pod cannot read the state stored on the other "
+            "nodes; add --node NAME"
         )
 
 
@@ -378,21 +419,21 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
         return
     if deployment.schedule:
         reporting.warn(
-            f"according to backstay.toml, backups start {deployment.schedule}. The option --schedule only sets how often "
-            "the CronJob checks whether a backup is due. Rare checks delay backups and retries. To avoid that, leave "
-            "--schedule out"
+            f"backstay.toml schedules backups {deployment.schedule}. --schedule only sets how often the CronJob "
+            "checks whether a backup is due, and infrequent checks delay backups and retries. To avoid this, omit "
+            "--schedule"
         )
         return
     if times := first_times(schedule):
         reporting.note(
-            f"the CronJob starts at {times} in the time zone of the controller manager (usually UTC). The CronJob makes a backup "
-            f"only if one is due, usually {span_text(deployment.interval)} after the last one. For backups at fixed times, set "
-            "`schedule` in the section [tiers.NAME] of backstay.toml"
+            f"the CronJob starts at {times} in the controller manager's time zone (usually UTC). It takes a backup "
+            f"only if one is due, usually {span_text(deployment.interval)} after the previous one. To take backups at "
+            "fixed times, set `schedule` in the [tiers.NAME] section of backstay.toml"
         )
     if (pause := longest_pause(schedule, deployment.interval)) > deployment.rpo:
         reporting.warn(
-            f"with the schedule `{schedule}`, {span_text(pause)} can pass between two backups, but backstay.toml allows the "
-            f"loss of at most {span_text(deployment.rpo)} of changes; without --schedule, the CronJob starts often enough"
+            f"with the schedule `{schedule}`, backups can be up to {span_text(pause)} apart, which exceeds the RPO of "
+            f"{span_text(deployment.rpo)} in backstay.toml; omit --schedule so that the CronJob runs often enough"
         )
 
 
@@ -400,7 +441,9 @@ def _cpu_limit(text: str) -> str:
     """Kubernetes refuses a limit below the request, which is 100m."""
     if text and not re.fullmatch(r"[1-9]\d{2,}m|[1-9]\d*(\.\d{1,3})?|0\.[1-9]\d{0,2}", text, re.ASCII):
         raise errors.Usage(
-            f"`{text}` is not a CPU limit of at least 100m", where="--cpu", next_step="write it like 1, 0.5 or 500m"
+            f"`{text}` is not a valid CPU limit; the minimum is 100m",
+            where="--cpu",
+            next_step="specify a value such as 1, 0.5 or 500m",
         )
     return text
 

@@ -33,19 +33,21 @@ def manifests_heading(deployment: Deployment, options: PodOptions, alert_keys: M
     """The steps before `kubectl apply`, as comments."""
     where = fragment("-n {}", options.namespace)
     lines = [
-        f"Written by `backstay deploy cronjob`: {deployment.cluster}, checked "
+        f"Written by `backstay deploy cronjob` for {deployment.cluster}. Checks whether a backup is due "
         + (f"at `{options.schedule}`." if options.schedule else f"every {_minutes(deployment.timer_minutes)}.")
     ]
     if deployment.schedule:
-        lines.append(f"Backups start {deployment.schedule}, as the tier in the ConfigMap says.")
+        lines.append(f"Backups start {deployment.schedule}, as set by the tier in the ConfigMap.")
     if not deployment.maintains and not options.identity_secret:
         lines.append(
-            "These pods neither run drills nor delete: for both, add `maintain = true` to the cluster in backstay.toml."
+            "These pods do not run restore tests or delete backups. To enable both, set `maintain = true` for the "
+            "cluster in backstay.toml."
         )
     if options.secret:
         literals = Command("".join(fragment(" --from-literal={}=...", name) for name in deployment.variables))
         lines += [
-            "First create this Secret with the keys of your storage (other variables: docs/reference/storages.md):",
+            "First create this Secret with your storage credentials (see docs/reference/storages.md for other "
+            "environment variables):",
             _create_secret(options.secret, where, literals),
         ]
     if alert_keys:
@@ -57,26 +59,27 @@ def manifests_heading(deployment: Deployment, options: PodOptions, alert_keys: M
         lines.append(_create_secret(options.signing_key_secret, where, Command(" --from-file=signing.key")))
     else:
         lines += [
-            "Each repository must trust the key of the node: run "
-            f"`{suggest(OWN, 'backstay init REPO --state-dir {}', deployment.state)}` there, or",
-            "`backstay admit`; or give one key to every node with --signing-key-secret.",
+            "Each repository must trust the node's signing key: on the node, run "
+            f"`{suggest(OWN, 'backstay init REPO --state-dir {}', deployment.state)}` or",
+            "`backstay admit`. Alternatively, share one key between all nodes with --signing-key-secret.",
         ]
     if options.identity_secret:
         lines.append(_create_secret(options.identity_secret, where, Command(" --from-file=operator.key")))
     if "gs" in deployment.credentials:
         lines.append(
-            f"Google's key file comes from --files-secret: GOOGLE_APPLICATION_CREDENTIALS is then {FILES}/NAME."
+            f"Provide the Google Cloud key file with --files-secret, and set GOOGLE_APPLICATION_CREDENTIALS to {FILES}/NAME."
         )
     if "sftp" in deployment.credentials:
         lines.append(
-            "The image of `make image` does not support SFTP: add backstay's extra `sftp` to it, or use `deploy systemd`."
+            "The image built by `make image` does not support SFTP. Install backstay's `sftp` extra in it, or use "
+            "`deploy systemd`."
         )
     if not options.node and options.service is None:
         lines.append(
-            "With several control-plane nodes use --node: on another node, the first backup is a full one again."
+            "With several control-plane nodes, use --node; otherwise the first backup on each node is a full backup."
         )
     now = suggest(ROUTINE, "kubectl create job {} --from=cronjob/{} {}-now", where, deployment.name, deployment.name)
-    lines.append(f"Try it at once:  {now}")
+    lines.append(f"To run a job immediately:  {now}")
     return "".join(f"# {line}\n" for line in lines)
 
 

@@ -18,7 +18,7 @@ def deliver(documents: Mapping[str, str], directory: Path | None, separator: str
         return separator.join(text.removesuffix("\n") for text in documents.values())
     for name in documents:
         if file_status.exists(directory / name):
-            raise errors.TargetExists(f"`{directory / name}` exists", where=str(directory / name))
+            raise errors.TargetExists(f"`{directory / name}` already exists", where=str(directory / name))
     directory.mkdir(parents=True, exist_ok=True)
     for name, text in documents.items():
         write_durable(LocalDisk(), directory / name, text.encode(), mode=_FILE_MODE)
@@ -30,5 +30,5 @@ directory_option = click.option(
     "directory",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Write the files into DIR instead of printing them.",
+    help="Write the files to DIR instead of printing them.",
 )

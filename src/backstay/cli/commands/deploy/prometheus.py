@@ -16,9 +16,9 @@ from backstay.cli.options.shared import Format
     """
 )
 def rules(call: Call) -> None:
-    """Print the alerting rules for Prometheus. They fire on the troubles that `backstay status` shows, and if the metrics end.
+    """Print the Prometheus alerting rules. They fire on the problems that `backstay status` reports, and when metrics are missing.
 
-    Name the file below `rule_files` in prometheus.yml. The metrics come from `metrics_dir` or `push_to` in backstay.toml.
+    Add the file to `rule_files` in prometheus.yml. To export the metrics, set `metrics_dir` or `push_to` in backstay.toml.
     """
     text = _read("prometheus-rules.yaml")
     if call.output is Format.JSON:
@@ -33,7 +33,7 @@ def rules(call: Call) -> None:
     """
 )
 def dashboard(call: Call) -> None:
-    """Print the dashboard for Grafana. Import it there, or save it where Grafana provisions its dashboards."""
+    """Print the Grafana dashboard. Import it into Grafana, or save it in Grafana's dashboard provisioning directory."""
     text = _read("grafana-dashboard.json")
     if call.output is Format.TABLE:
         click.echo(text, nl=False)

@@ -45,7 +45,7 @@ lazy from backstay.remote.rollout import Rollout, ThisMachine
     backstay deploy systemd --config clusters/ --hosts fra=fra1,ams=ams1 --root-key kit.txt --start
     backstay deploy systemd payments-fra --to units/
     backstay deploy systemd payments-fra --program /usr/bin/backstay --metrics-dir /var/lib/node_exporter
-    # on the host that may read backups
+    # on a maintenance host, which can decrypt backups
     backstay deploy systemd payments-fra --identity /etc/backstay/operator.key --to units/
     """,
     changes=True,
@@ -55,40 +55,40 @@ lazy from backstay.remote.rollout import Rollout, ThisMachine
     "--program",
     default="",
     metavar="FILE",
-    help="The path of the backstay program on the target host; by default the same path as on this host.",
+    help="The path of the backstay executable on the target host. Default: the same path as on this host.",
 )
 @click.option(
     "--installed-config",
     default="",
     metavar="FILE",
-    help="The path of backstay.toml on the target host; by default the same path as on this host.",
+    help="The path of backstay.toml on the target host. Default: the same path as on this host.",
 )
 @click.option(
     "--state-dir",
     default="",
     metavar="DIR",
-    help="The directory on the target host for the signing key and for the state that backstay keeps between backups.",
+    help="The directory on the target host for the signing key and the state that backstay keeps between backups.",
 )
 @click.option(
     "--metrics-dir",
     metavar="DIR",
-    help="The directory on the target host in which node_exporter looks for *.prom files, instead of `metrics_dir` in "
-    "backstay.toml. An empty DIR ends the metrics of an earlier --metrics-dir.",
+    help="The node_exporter textfile collector directory (*.prom files) on the target host; overrides `metrics_dir` "
+    "in backstay.toml. Pass an empty DIR to undo an earlier --metrics-dir.",
 )
 @click.option(
     "--identity",
     default="",
     metavar="FILE",
-    help="The private key on the target host that decrypts backups. Adds systemd units that run drills "
-    "and delete expired backups.",
+    help="The path of the private key on the target host that decrypts backups. Adds systemd units that run restore "
+    "tests and delete expired backups.",
 )
 @click.option(
     "--start",
     is_flag=True,
-    help="Install the units on this host, make the first backup with them, and start the timer for all later ones.",
+    help="Install the units on this host, run them to take the first backup, and start the timer.",
 )
 @click.option(
-    "--remove", is_flag=True, help="Stop the timers of this host, and remove their units. Backups and keys stay."
+    "--remove", is_flag=True, help="Stop this host's timers and remove their units. Backups and keys are kept."
 )
 @hosts_option
 @click.option(
@@ -97,14 +97,14 @@ lazy from backstay.remote.rollout import Rollout, ThisMachine
     type=click.Path(path_type=Path),
     multiple=True,
     metavar="FILE",
-    help="A recovery kit, to create new repositories and admit new hosts. May be repeated; the first kit creates the "
-    "repositories. Kits beside backstay.toml admit hosts without this option.",
+    help="A recovery kit for creating new repositories and admitting new hosts. May be repeated; the first kit is "
+    "used to create repositories. Kits stored next to backstay.toml are used to admit hosts even without this option.",
 )
 @click.option(
     "--recipient",
     multiple=True,
     metavar="[LABEL=]AGE1...",
-    help="A public key that can read new repositories; may be repeated. Default: the keys that can read the kit's other "
+    help="A public key to encrypt new repositories to; may be repeated. Default: the recipients of the kit's other "
     "repositories.",
 )
 @directory_option
@@ -126,23 +126,26 @@ def systemd(
     recipient: tuple[str, ...],
     directory: Path | None,
 ) -> ExitStatus:
-    """Print a systemd service and timer that back up CLUSTER of backstay.toml. With --start, install and start them.
+    """Print a systemd service and timer that back up CLUSTER as configured in backstay.toml. With --start, install and start them.
 
-    --start makes the host match backstay.toml, or fails without changing anything. With --root-key, it creates new
-    repositories and admits new hosts, but it never recreates a lost repository or readmits a revoked host. A second run changes
-    nothing, and --dry-run shows the difference. The exit status is 3 if the first backup has a warning, or did not reach every
-    repository.
+    --start either brings the host in line with backstay.toml or fails without making changes. With --root-key, it creates new
+    repositories and admits new hosts, but it never recreates a lost repository or readmits a revoked host. The command is
+    idempotent, and --dry-run shows the pending changes. The exit status is 3 if the first backup produces a warning or is not
+    stored in every repository.
 
-    The credentials for storages and Vault are saved in /etc/backstay/backstay-CLUSTER.env, which only root can read. The first
-    --start takes them from this shell. To replace one later, specify it for its repository, as in AWS_ACCESS_KEY_ID_FOR_FAR.
-    If backstay.toml sets `archive` for the cluster, a second service stores every change.
+    Storage and Vault credentials are saved in /etc/backstay/backstay-CLUSTER.env, which only root can read. The first run with
+    --start copies them from the current environment. To replace a credential later, set the repository-specific environment
+    variable, such as AWS_ACCESS_KEY_ID_FOR_FAR. If backstay.toml sets `archive` for the cluster, a second service archives changes
+    continuously.
 
-    If `alert` in backstay.toml contains a webhook URL, --start moves it to a file that only root can read.
-    If /etc/backstay/backstay.toml does not exist, --start creates it as a link to your configuration, so that every command finds
-    it. If the units exist, --start keeps their --metrics-dir, --state-dir and --identity, unless you or backstay.toml name others.
+    If `alert` in backstay.toml contains a webhook URL, --start moves it to a file that only root can read. If
+    /etc/backstay/backstay.toml does not exist, --start creates it as a link to your configuration so that every command can find
+    it. If the units already exist, their --metrics-dir, --state-dir and --identity values are kept unless you override them on the
+    command line or in backstay.toml.
 
-    With --hosts, each host also gets backstay.toml and its own signing key. The recovery kits stay on this machine.
-    With --start, --config can be a directory of configurations. For several clusters, write each host as CLUSTER=HOST.
+    With --hosts, backstay.toml is also copied to each host, and each host gets a separate signing key. The recovery kits stay on
+    this machine. With --start, --config can be a directory of configuration files. To deploy several clusters, specify each host as
+    CLUSTER=HOST.
     """
     if remove and (start or host_names is not None):
         raise errors.Usage(
@@ -150,7 +153,7 @@ def systemd(
             next_step=advice("run `sudo backstay deploy systemd --remove` on each host"),
         )
     if (kit_files or recipient) and not start and host_names is None:
-        raise errors.Usage("--root-key and --recipient need --start", next_step="add --start")
+        raise errors.Usage("--root-key and --recipient require --start", next_step="add --start")
     is_directory = bool(config) and file_status.is_dir(Path(config)) and not cluster
     if host_names is not None:
         targets = _targets(config, cluster, selects_all=is_directory or "=" in host_names)
@@ -247,5 +250,5 @@ def _require_systemd(command: Sequence[str]) -> None:
         line = f"* * * * * {shlex.join(command)} --quiet".replace("%", "\\%")  # cron ends a command at `%`
         whose = " as root" if os.geteuid() == 0 else ""
         raise errors.HostRefused(
-            "systemd does not run on this host", next_step=f"run `crontab -e`{whose}, and add this line: {line}"
+            "systemd is not running on this host", next_step=f"run `crontab -e`{whose} and add this line: {line}"
         )

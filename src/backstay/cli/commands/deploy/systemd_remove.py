@@ -26,8 +26,8 @@ def remove_units(call: Call, deployment: Deployment, directory: Path | None, con
     manager = systemd.running_systemd()
     if manager is None:
         raise errors.HostRefused(
-            "systemd does not run on this host",
-            next_step="end `backstay run`, or take its line out of the crontab; the backups and the keys stay",
+            "systemd is not running on this host",
+            next_step="stop `backstay run`, or remove its line from the crontab; backups and keys are not affected",
         )
     root = host_root(call.environment)
     state = Path(deployment.state)
@@ -45,19 +45,23 @@ def remove_units(call: Call, deployment: Deployment, directory: Path | None, con
     folders = (StateDirectory(state).kube_restore, *(root / SYSTEM_STATE.lstrip("/") / name for name in _WITH_SECRETS))
     plain = [str(folder) for folder in folders if any(entry.name != "lock" for entry in file_status.glob(folder, "*"))]
     kept = [
-        ("Backups", f"{', '.join(repositories)}; keep operator.key and the recovery kits as long as you keep these"),
+        (
+            "Backups",
+            f"{', '.join(repositories)}; keep operator.key and the recovery kits for as long as you keep these backups",
+        ),
         ("Settings", str(config)),
         (
             "State",
-            f"{state}, with this host's keys, its logs, and the units in {StateDirectory(state).removed_units.name}/",
+            f"{state}, which contains this host's keys and logs, and the removed units in "
+            f"{StateDirectory(state).removed_units.name}/",
         ),
         *(("Credentials", file) for file in credentials),
-        *(("Metrics", f"{file}, which node_exporter reports until you delete it") for file in metrics),
-        *(("Old data", f"{path}, from a recovery; not encrypted") for path in old_data),
-        *(("Secrets", f"{folder} may have keys and Secrets without encryption") for folder in plain),
+        *(("Metrics", f"{file}, which node_exporter will keep exporting until you delete it") for file in metrics),
+        *(("Old data", f"{path}, left over from a recovery; not encrypted") for path in old_data),
+        *(("Secrets", f"{folder} may contain unencrypted keys and Secrets") for folder in plain),
     ]
     if not units:
-        outcome = [("Removed", f"nothing: this host has no units for {deployment.cluster}")]
+        outcome = [("Removed", f"none, because this host has no units for {deployment.cluster}")]
     elif call.dry_run:
         outcome = [("Would remove", ", ".join(units))]
     else:
@@ -78,7 +82,7 @@ def remove_units(call: Call, deployment: Deployment, directory: Path | None, con
             "unencrypted": plain,
         },
     }
-    call.show(result, lambda: f"These stay:\n{pairs(kept, indent='  ')}\n\n{pairs(outcome)}")
+    call.show(result, lambda: f"The following are kept:\n{pairs(kept, indent='  ')}\n\n{pairs(outcome)}")
 
 
 def _metrics_files(deployment: Deployment, units: Path) -> list[str]:
@@ -94,7 +98,7 @@ def _old_data(root: Path, call: Call) -> list[str]:
     try:
         recoveries = journal.since(root / DIRECTORY.lstrip("/"), "", LocalDisk(), call.clock)
     except (errors.BackstayError, OSError) as problem:
-        call.reporting.warn(f"cannot tell which old data directories stay: {problem}")
+        call.reporting.warn(f"cannot determine which old data directories remain: {problem}")
         return []
     exchanges = (exchange for recovery in recoveries for exchange in recovery.plan.exchanges)
     return [

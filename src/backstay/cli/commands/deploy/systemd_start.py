@@ -76,7 +76,8 @@ def converge(
         return ExitStatus.OK
     call.reporting.warn(
         advice(
-            "a backup was made, but it has a warning, or did not reach every repository; `backstay status` has the details"
+            "a backup was taken, but it produced a warning or was not stored in every repository; run `backstay "
+            "status` for details"
         )
     )
     return ExitStatus.WARNINGS
@@ -124,7 +125,8 @@ def _warn(plan: Plan, call: Call) -> None:
     addresses = {urlsplit(f"//{url.rpartition('://')[2]}").hostname or "localhost" for url in urls}
     if is_remote and len(addresses) == 1 and not is_loopback(address := addresses.pop()):
         call.reporting.warn(
-            f"all hosts read etcd at {address}, so the backups stop if that address fails; list every member in `endpoints`"
+            f"all hosts connect to etcd at {address}, so backups will stop if that endpoint fails; list every member "
+            "in `endpoints`"
         )
 
 
@@ -164,13 +166,13 @@ def _text(results: Sequence[_Result], call: Call, *, is_directory: bool) -> str:
         text = "\n".join(_cluster_lines(result, shows_output=call.reporting.shows_rows)).strip()
         parts.append(f"{result.plan.setup.cluster}:\n{textwrap.indent(text, '  ')}" if is_directory else text)
     if call.dry_run or not any(result.plan.changes_anything for result in results):
-        return "\n\n".join([*parts, "Nothing was changed."])
+        return "\n\n".join([*parts, "No changes were made."])
     in_place = [setup for result in results if (setup := result.plan.setup.in_place) is not None]
     if not in_place:
-        return "\n\n".join([*parts, "From now on, these hosts take turns with the backups."])
+        return "\n\n".join([*parts, "These hosts will now take backups in turn."])
     enabled = ", ".join(unit for setup in in_place for unit in enabled_units(setup.units))
     separator = "\n\n" if any("\n" in part for part in parts) else "\n"
-    return wrapped_lines(separator.join([*filter(None, parts), f"From now on, systemd makes the backups: {enabled}"]))
+    return wrapped_lines(separator.join([*filter(None, parts), f"Backups are now scheduled by systemd: {enabled}"]))
 
 
 def _cluster_lines(result: _Result, *, shows_output: bool) -> list[str]:
@@ -186,11 +188,11 @@ def _cluster_lines(result: _Result, *, shows_output: bool) -> list[str]:
         started = result.started.get(name, Started(has_run=False))
         if plan.setup.in_place is not None and is_done and host.changes_anything:
             lines += [f"Admitted this host to {', '.join(host.admit)}"] if host.admit else []
-            lines += started.output if shows_output or started.has_warnings else ["The service has made a backup."]
+            lines += started.output if shows_output or started.has_warnings else ["The service has taken a backup."]
             continue
-        lines.append(f"{name}:" if host.changes_anything else f"{name}: is up to date")
+        lines.append(f"{name}:" if host.changes_anything else f"{name}: up to date")
         if host.certificate not in (None, cluster.cert):
-            lines.append(f"  uses its own certificate {host.certificate}")
+            lines.append(f"  uses the host-specific certificate {host.certificate}")
         lines += [textwrap.indent(line, "  ") for line in (*_changes(host, is_done=is_done), *started.output)]
     return lines
 

@@ -27,23 +27,23 @@ _HASH = re.compile(rf"[0-9a-f]{{{SHORT_HASH},64}}")
 )
 @policy_options
 @click.option(
-    "--plan", "wanted", required=True, metavar="HASH", help="The hash that `backstay retention plan` printed."
+    "--plan", "wanted", required=True, metavar="HASH", help="The plan hash printed by `backstay retention plan`."
 )
 def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str) -> None:
-    """Mark for deletion the backups that a plan does not keep. HASH is the hash that `retention plan` printed; give the same
-    options again.
+    """Apply a retention plan by marking expired backups for deletion. Pass the HASH printed by `retention plan`, along with the
+    same options.
 
-    The plan is computed again and refused with status 9 if it has changed. The first 8 digits of the hash are enough. Nothing is
-    deleted yet: `retention sweep` deletes the marked backups, by default a day later at the earliest. Until then, `retention
-    undelete` can remove the marks. If REPO is in backstay.toml, you cannot mark backups that the rules in
-    that file keep.
+    The plan is recomputed, and the command exits with status 9 if it has changed. The first 8 characters of the hash are
+    sufficient. Marked backups are not deleted immediately: `retention sweep` deletes them after a grace period, which defaults to
+    one day. Until then, you can unmark them with `retention undelete`. If REPO is defined in backstay.toml, you cannot mark backups
+    that are kept by the retention rules in that file.
     """
     now, wanted = call.now(), wanted.strip().lower()
     if not _HASH.fullmatch(wanted):
         raise errors.Usage(
-            f"`{wanted}` is not the hash of a plan",
+            f"`{wanted}` is not a valid plan hash",
             where="--plan",
-            why="--plan needs at least the first 8 characters of the hash, which has only 0-9 and a-",
+            why="--plan requires at least the first 8 characters of the hash, which is hexadecimal (0-9 and a-f)",
             next_step=advice("copy the hash from the last line of `backstay retention plan REPO`"),
         )
     with call.opened() as opened:
@@ -51,13 +51,13 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
         plan, policy_source = retention.plan(opened, access, call.reporting, now)
         if not plan.hash.startswith(wanted):
             raise errors.RetentionChanged(
-                f"`{wanted}` is not the hash of the current plan",
+                f"`{wanted}` does not match the hash of the current plan",
                 where=call.location,
-                why=f"the current plan has the hash {plan.hash}",
+                why=f"the hash of the current plan is {plan.hash}",
             )
         if plan.refused:
             raise errors.RetentionRefused(
-                "a safety check refused the plan, so nothing was marked for deletion",
+                "a safety check rejected the plan, so no backups were marked for deletion",
                 where=call.location,
                 why="; ".join(f"{WHY_REFUSED[guard]} ({guard.value})" for guard in plan.refused),
             )
@@ -68,7 +68,7 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
             state.remember_marks(apply(opened, plan, state.maintaining_key(), now=now).manifests)
     word = "Would mark" if call.dry_run else "Marked"
     count, fading = len(plan.decision.drop), len(plan.remove_history_of)
-    faded = f", and {'would drop' if call.dry_run else 'dropped'} the history of {fading}" if fading else ""
+    faded = f"and {'would drop' if call.dry_run else 'dropped'} the revision history of {fading}" if fading else ""
     call.show(
         {**as_plain(plan, policy_source), "changed": not call.dry_run and count + fading > 0},
         lambda: f"{as_text(plan, policy_source, verbose=call.reporting.verbose)}\n{word} {count} backups{faded}",
@@ -81,10 +81,10 @@ def _require_one_policy(plan: Plan, configured: ConfiguredPolicy, now: datetime)
     reasons = decide(own, now, configured.policy).reasons
     if kept := [point.id for point in plan.decision.drop if reasons.get(point.id)]:
         raise errors.RetentionRefused(
-            f"nothing was marked for deletion, because the rules in backstay.toml keep {len(kept)} of the backups that this "
-            "plan would delete",
+            f"no backups were marked for deletion, because the retention rules in backstay.toml keep {len(kept)} of "
+            "the backups that this plan would delete",
             where=configured.policy_source,
-            why=f"for example, the rules keep the backup {kept[0]} (reason: {reasons[kept[0]][0]})",
-            next_step="change the rules in the section [tiers.NAME] of backstay.toml: for example keep_daily = 7, or keep = "
-            '["1d:30d"]. `run`, `status` and this command all use these rules',
+            why=f"for example, the rules keep backup {kept[0]} (reason: {reasons[kept[0]][0]})",
+            next_step="change the rules in the [tiers.NAME] section of backstay.toml, for example to keep_daily = 7 "
+            'or keep = ["1d:30d"]. These rules apply to `run`, `status` and this command',
         )

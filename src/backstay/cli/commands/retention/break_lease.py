@@ -14,11 +14,11 @@ from backstay.repository.retention.maintenance_lock import break_lease
 )
 @click.argument("number", metavar="NUMBER", type=click.IntRange(1))
 def take_lease(call: RepositoryCall, *, number: int) -> None:
-    """Remove the lock that another host holds while it deletes backups or merges their files. NUMBER is in the error of the
-    command that found REPO locked. The repository records the removal.
+    """Break the maintenance lock that another host holds while it deletes backups or merges data files. NUMBER is shown in the
+    error message that reported REPO as locked. The action is recorded in the repository.
 
-    If that host still runs, it stops before it deletes anything more. You need not do this for a dead host: its lock ends
-    after a minute.
+    If the other host is still running, it stops before deleting anything else. You do not need this command for a host that is
+    down, because its lock expires after one minute.
     """
     with call.opened() as opened:
         if not call.dry_run:

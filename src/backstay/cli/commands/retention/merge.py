@@ -18,11 +18,11 @@ from backstay.text.values import size_text
 )
 @cluster_option
 def merge_runs(call: RepositoryCall, *, cluster: str) -> int:
-    """Save space in REPO: replace several old data files with one smaller file.
+    """Reclaim space in REPO by merging several old data files into one smaller file.
 
-    Most backups store only changes, so they still need the data files of deleted backups. The command merges these files, and
-    verifies the result. Every backup restores exactly as before. A later `retention sweep` deletes the old files. The command
-    needs an identity.
+    Most backups are incremental, so they still depend on the data files of deleted backups. The command merges these files and
+    verifies the result; every backup restores exactly the same data as before. The old files are deleted by a later `retention
+    sweep`. An identity (private key) is required.
     """
     with call.progress() as progress, call.opened() as opened:
         if call.dry_run:
@@ -63,7 +63,7 @@ def merge_runs(call: RepositoryCall, *, cluster: str) -> int:
 def _merged_text(done: MergeResult, *, dry_run: bool) -> str:
     if not done.rows:
         return "Nothing to merge."
-    before = f"{done.replaced} data files, {size_text(done.before_bytes)}"
+    before = f"{done.replaced} data files ({size_text(done.before_bytes)})"
     if dry_run:
-        return f"Would merge {before}, into {done.rows}"
-    return f"MergeResult {before}, into {done.rows}, {size_text(done.after_bytes)}; the next sweep deletes the old ones"
+        return f"Would merge {before} into {done.rows}"
+    return f"Merged {before} into {done.rows} ({size_text(done.after_bytes)}); the next sweep will delete the old files"

@@ -29,12 +29,12 @@ SHORT_HASH = 8
 """So many digits of the hash of a plan are enough for `retention apply`."""
 
 WHY_REFUSED = {
-    Guard.WINDOW_REDUCED: "the policy keeps backups for a shorter time than before",
-    Guard.HISTORY_REDUCED: "every revision is kept for a shorter time than before",
-    Guard.MANY_POINTS: "more than a fifth of all backups would be deleted",
-    Guard.YOUNG_POINTS: "backups younger than 24 hours would be deleted",
-    Guard.HEAD_SHRANK: "the newest backup has lost more than half of the keys",
-    Guard.HEAD_UNVERIFIED: f"the newest backup was never verified up to `{HEAD_LEVEL}`",
+    Guard.WINDOW_REDUCED: "the policy has a shorter retention period than before",
+    Guard.HISTORY_REDUCED: "the revision history has a shorter retention period than before",
+    Guard.MANY_POINTS: "more than 20% of all backups would be deleted",
+    Guard.YOUNG_POINTS: "backups less than 24 hours old would be deleted",
+    Guard.HEAD_SHRANK: "more than half of the keys are missing from the latest backup",
+    Guard.HEAD_UNVERIFIED: f"the latest backup has never been verified at the `{HEAD_LEVEL}` level",
 }
 
 
@@ -46,15 +46,16 @@ WHY_REFUSED = {
     """
 )
 @policy_options
-@click.option("--now", default="", metavar="TIME", help="Make the plan for this time instead of now.")
+@click.option("--now", default="", metavar="TIME", help="Compute the plan as of this time instead of the current time.")
 def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
-    """Show which backups of REPO a policy keeps and why, and which it drops; -v shows every reason. Nothing is changed.
+    """Preview which backups in REPO a retention policy would keep or delete, and why. Use -v to show every reason. No changes are
+    made.
 
-    A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup. Protected backups,
-    the newest backups, and the most thoroughly verified backup always stay. A backup also has a history: the older revisions that
-    it has saved. Backups that are older than --all-within lose this history, unless they are protected. They still restore every
-    key. If REPO has an archive of every change, periods of that archive may be dropped too. With --identity, the plan lists these
-    periods. The exit status is 9 when the plan looks like a mistake and is refused.
+    A rule such as `15m:7d` keeps the last backup in each 15-minute interval for 7 days, counting back from the latest backup.
+    Backups with a hold, the most recent backups and the most thoroughly verified backup are always kept. Each backup also includes
+    revision history. Backups older than --all-within lose this history unless they have a hold, but can still restore every key. If
+    REPO has a change archive, parts of it may also be deleted; with --identity, the plan lists the affected periods. The exit
+    status is 9 if a safety check rejects the plan.
     """
     time = given_time(now, "--now") if now else call.now()
     with call.opened() as opened:
@@ -64,8 +65,16 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
     data["archive_lost"] = None if lost is None else [*spans_plain(lost)]
 
     def text() -> str:
-        archive = f"The archive loses these times, or a part of them:\n\n{spans_table(lost)}\n\n" if lost else ""
-        unknown = "\nThe archive may lose times too. To see which, add --identity FILE." if lost is None else ""
+        archive = (
+            f"All or part of these periods will be removed from the change archive:\n\n{spans_table(lost)}\n\n"
+            if lost
+            else ""
+        )
+        unknown = (
+            "\nParts of the change archive may also be removed. To see which, add --identity FILE."
+            if lost is None
+            else ""
+        )
         return archive + as_text(plan, policy_source, verbose=call.reporting.verbose) + unknown + _how_to_apply(plan)
 
     call.show(data, text)
@@ -108,7 +117,7 @@ def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
 def _without_rules(policy: Policy) -> str:
     """A policy that is only a period, as with `--keep 30d`, or only a number."""
     last = f"the last {policy.minimum_points}"
-    return f"all for {Period.of(policy.all_within)}, and {last}" if policy.all_within else last
+    return f"all backups for {Period.of(policy.all_within)}, and {last}" if policy.all_within else last
 
 
 def as_text(plan: Plan, policy_source: str, *, verbose: bool) -> str:
@@ -122,20 +131,20 @@ def as_text(plan: Plan, policy_source: str, *, verbose: bool) -> str:
         lines += [*(f"{point.id}: {'; '.join(decision.reasons[point.id])}" for point in decision.keep), ""]
     rules = ", ".join(map(str, plan.policy.every_rule)) or _without_rules(plan.policy)
     if is_screen():
-        stay = counted(len(decision.keep), "backup stays", "backups stay")
-        frees = f", which frees {size_text(plan.freed_bytes)}" if plan.frees else ""
-        lines += [f"{stay}, and {len(decision.drop) or 'none'} can be deleted{frees}."]
-        lines += ["* keeps all its keys, but no longer their older revisions."] if fading else []
-        policy = f"The policy is {rules}, from {policy_source}; {ZONE_NOTE}."
+        stay = counted(len(decision.keep), "backup will be kept", "backups will be kept")
+        frees = f", freeing {size_text(plan.freed_bytes)}" if plan.frees else ""
+        lines += [f"{stay} and {len(decision.drop) or 'none'} can be deleted{frees}."]
+        lines += ["* The backup keeps all of its keys but loses their older revisions."] if fading else []
+        policy = f"Retention policy: {rules} (from {policy_source}); {ZONE_NOTE}."
     else:
         lines.append(
-            f"{len(decision.keep)} backups stay{f' ({len(fading)} without their history)' if fading else ''}, and "
-            f"{len(decision.drop)} can be deleted; that frees {len(plan.frees)} files, {size_text(plan.freed_bytes)}"
+            f"{len(decision.keep)} backups will be kept{f' ({len(fading)} without their history)' if fading else ''} "
+            f"and {len(decision.drop)} can be deleted, freeing {len(plan.frees)} files ({size_text(plan.freed_bytes)})"
         )
         policy = f"policy {rules}, from {policy_source}"
     lines += [
         *_links(plan),
-        *(f"refused: {WHY_REFUSED[guard]} ({fragment('--allow {}', guard.value)})" for guard in plan.refused),
+        *(f"rejected: {WHY_REFUSED[guard]} ({fragment('--allow {}', guard.value)})" for guard in plan.refused),
         policy,
     ]
     if verbose or not is_screen():
@@ -176,7 +185,7 @@ def _how_to_apply(plan: Plan) -> str:
     allowed = options("--allow", [guard.value for guard in plan.refused])
     option = fragment("--plan {}{}", plan.hash[:SHORT_HASH], allowed)
     return "\n" + paragraph(
-        f"To apply it{' anyway' if plan.refused else ''}, give `retention apply` the same options, and `{option}`."
+        f"To apply this plan{' anyway' if plan.refused else ''}, run `retention apply` with the same options plus `{option}`."
     )
 
 
@@ -184,6 +193,6 @@ def _links(plan: Plan) -> list[str]:
     if not plan.links:
         return []
     return [
-        f"{len(plan.links)} objects, {size_text(plan.link_bytes)}, are kept only because later backups build on "
-        f"them; `backstay retention merge` would replace them with {plan.merges}"
+        f"{len(plan.links)} objects ({size_text(plan.link_bytes)}) are kept only because later backups depend on "
+        f"them; `backstay retention merge` would merge them into {plan.merges}"
     ]

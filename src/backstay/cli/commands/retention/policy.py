@@ -116,21 +116,23 @@ def policy_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--keep"], multiple=True, metavar="EVERY:FOR", section=POLICY,
-               help="Keep one backup per interval EVERY, for the period FOR, such as 1d:30d; with 30d alone, keep all. "
-               "May be repeated. With --keep, backstay.toml is not read. "
-               "Default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
+               help="Keep one backup per EVERY interval for the period FOR, such as 1d:30d; a period alone, such as "
+               "30d, keeps all backups. May be repeated. If --keep is given, backstay.toml is not read. Default: "
+               "taken from backstay.toml, otherwise 15m:7d 1h:30d 1d:90d 1mo:1y."),
         Option(["--all-within"], metavar="PERIOD", section=POLICY,
-               help="Keep all backups younger than PERIOD. Default: computed from `keep` and `archive` in backstay.toml, "
-               "else 7d."),
+               help="Keep all backups newer than PERIOD. Default: derived from `keep` and `archive` in "
+               "backstay.toml, otherwise 7d."),
         Option(["--minimum-points"], type=click.IntRange(1), section=POLICY,
-               help=f"Keep at least this many backups. Default: `keep_last` in backstay.toml, else {DEFAULT.minimum_points}."),
+               help="Keep at least this many backups. Default: `keep_last` in backstay.toml, otherwise "
+               f"{DEFAULT.minimum_points}."),
         Option(["--zone"], metavar="NAME", section=POLICY,
-               help="The time zone in which days, weeks and months begin. Default: the tier's in backstay.toml, or UTC."),
+               help="The time zone for day, week and month boundaries. Default: the tier's time zone in "
+               "backstay.toml, otherwise UTC."),
         Option(["--allow"], multiple=True, type=click.Choice([guard.value for guard in Guard]), section=POLICY,
-               help="Ignore this safety check; a refused plan names the checks that failed. May be repeated."),
+               help="Override this safety check; a rejected plan lists the checks that failed. May be repeated."),
         Option(["--requires-copy"], default="", metavar="REPO", section=POLICY,
-               help="Delete a backup only if the repository REPO has a copy of it that was verified as `intact`."),
-        Option(["--cluster"], default="", metavar="NAME", section=POLICY, help="Only backups of this cluster."),
+               help="Delete a backup only if REPO contains a copy of it that has been verified as `intact`."),
+        Option(["--cluster"], default="", metavar="NAME", section=POLICY, help="Use only backups of this cluster."),
     ]  # fmt: skip
     return attach(function, parameters, Family("retention", _policy_options))
 
@@ -157,5 +159,5 @@ def parse_period(text: str, where: str) -> timedelta:
         return timedelta(0) if text == "0" else Period.parse(text).length
     except ValueError as problem:
         raise errors.Usage(
-            f"`{text}` is not a length of time such as 24h or 7d", where=where, why=str(problem)
+            f"`{text}` is not a valid duration, such as 24h or 7d", where=where, why=str(problem)
         ) from problem

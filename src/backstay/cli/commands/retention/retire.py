@@ -18,29 +18,29 @@ from backstay.resolve.retention_policy import configured_policies, with_entry_of
     """,
     changes=True,
 )
-@click.option("--cluster", required=True, metavar="NAME", help="The cluster that gets no more backups in REPO.")
+@click.option("--cluster", required=True, metavar="NAME", help="The cluster that will no longer be backed up to REPO.")
 def retire(call: RepositoryCall, *, cluster: str) -> None:
-    """End the promise to a cluster that no longer exists, or that has another name or repository now.
+    """Stop expecting backups from a cluster that has been decommissioned, renamed or moved to another repository.
 
-    `backstay status` and `backstay report` then expect no more backups of it in REPO. Its backups stay, and so does its past in the
-    report. A new backup of the cluster ends the retirement.
+    `backstay status` and `backstay report` then no longer expect new backups of the cluster in REPO. Its existing backups and its
+    history in the report are kept. Taking a new backup of the cluster cancels the retirement.
     """
     now = call.now()
     if any(own.cluster.name == cluster for own in configured_policies(with_entry_of(call.location, call.access))):
         raise errors.Usage(
-            f"backstay.toml still promises backups of `{cluster}` in this repository",
+            f"backstay.toml is still configured to back up `{cluster}` to this repository",
             where=call.location,
-            next_step="first remove the cluster from backstay.toml, or the repository from the cluster",
+            next_step="first remove the cluster from backstay.toml, or remove this repository from the cluster's settings",
         )
     with call.opened() as opened:
         names = sorted({point.cluster for point in read_catalogue(opened).require_sound().points})
         if cluster not in names:
             raise errors.PointNotFound(
-                f"the repository has no backup of a cluster called `{cluster}`",
+                f"the repository does not contain any backups of a cluster named `{cluster}`",
                 where=call.location,
-                next_step=f"give one of these names to --cluster: {', '.join(names)}"
+                next_step=f"pass one of these names to --cluster: {', '.join(names)}"
                 if names
-                else "check the repository",
+                else "check the repository location",
             )
         if not call.dry_run:
             key = call.state(opened).maintaining_key()
@@ -49,5 +49,5 @@ def retire(call: RepositoryCall, *, cluster: str) -> None:
     word = "Would retire" if call.dry_run else "Retired"
     call.show(
         {"cluster": cluster, "time": time_plain(now), "changed": not call.dry_run},
-        lambda: f"{word} {cluster}: no more backups are expected, and the existing ones stay",
+        lambda: f"{word} {cluster}: new backups are no longer expected, and existing backups are kept",
     )

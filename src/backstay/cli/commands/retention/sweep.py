@@ -22,8 +22,8 @@ def report_merges(merges: MergeProofs, reporting: Reporting) -> ExitStatus:
     if merges.unread:
         count = len(merges.unread)
         reporting.warn(
-            f"data files were merged into new files, and this command cannot decrypt {count} of the new files to verify them. "
-            "So it keeps the old files; add --identity FILE"
+            f"{count} of the newly merged data files cannot be decrypted for verification, so the old files are being "
+            "kept; add --identity FILE"
         )
     for found in merges.findings:
         reporting.warn(f"{found}; {found.remedy}", code=found.code)
@@ -47,23 +47,24 @@ def report_merges(merges: MergeProofs, reporting: Reporting) -> ExitStatus:
     metavar="PERIOD",
     help="Delete only backups that were marked for deletion at least this long ago.",
 )
-@switch_option("--allow-many", help="Allow the deletion of more than a fifth of all backups.")
+@switch_option("--allow-many", help="Allow deleting more than 20% of all backups.")
 @switch_option(
-    "--only-declared", help="For a copy of a repository: delete only what `retention sweep` deleted in the original."
+    "--only-declared",
+    help="In a copy of a repository, delete only what `retention sweep` has deleted from the original.",
 )
 def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_declared: bool) -> int:
-    """Delete from REPO what nobody needs: backups that were marked for deletion at least a day ago, files that `retention merge`
-    has replaced, and leftovers of interrupted backups.
+    """Permanently delete unneeded data from REPO: backups marked for deletion at least a day ago, files replaced by `retention
+    merge`, and files left over from interrupted backups.
 
-    The command first records what it will delete in a signed document. It keeps files that the storage has locked, and files needed
-    by a remaining backup or a running restore.
+    Before deleting anything, the command stores a signed record of what it will delete. It skips files that are locked in the
+    storage backend or needed by a remaining backup or a running restore.
 
-    Somebody may have marked backups with a stolen key. So if REPO is in backstay.toml, the command deletes a
-    marked backup only if the rules in that file do not keep it, or if you have run `backstay delete` on this host. If REPO is
-    not in that file, the command refuses (exit status 9) to delete more than a fifth of all backups at once.
+    To guard against an attacker marking backups with a stolen key, additional checks apply. If REPO is defined in backstay.toml, a
+    marked backup is deleted only if the retention rules do not keep it or if you ran `backstay delete` on this host. Otherwise, the
+    command refuses to delete more than 20% of all backups at once and exits with status 9.
 
-    --identity is needed only to verify files that another host has merged. The exit status is 3 if the storage refuses to
-    delete, 11 while another host has locked the repository, and 6 when a merged file differs from the files that it replaces.
+    --identity is required only to verify files merged by another host. The exit status is 3 if the storage backend refuses a
+    deletion, 11 if another host has locked the repository, and 6 if a merged file does not match the files that it replaces.
     """
     length = parse_period(grace, "--grace")
     clock, progress = call.clock, call.reporting.watch()
@@ -117,13 +118,13 @@ def _plan_text(plan: SweepPlan) -> str:
     runs = len(plan.remove_runs)
     points = len(plan.remove_points)
     others = len(plan.orphans) + len(plan.leftovers)
-    waiting = [f"{name} waits: {why}" for name, why in plan.waiting]
+    waiting = [f"{name} is not deleted yet: {why}" for name, why in plan.waiting]
     without_history = len(plan.remove_history_of)
-    history = f" and the history of {without_history}" if without_history else ""
-    batches = f"{len(plan.batches)} files of the archive that no restore needs, " if plan.batches else ""
+    history = f" and the revision history of {without_history}" if without_history else ""
+    batches = f"{len(plan.batches)} unneeded archive files, " if plan.batches else ""
     first = (
-        f"Would remove {points} backups{history} for good: {runs} data files, {batches}{size_text(plan.freed_bytes)}, "
-        f"and {others} small objects"
+        f"Would permanently delete {points} backups{history}: {runs} data files, "
+        f"{batches}{size_text(plan.freed_bytes)}, and {others} small objects"
     )
     return "\n".join([first, *waiting])
 
@@ -142,12 +143,14 @@ def _swept_plain(swept: SweepResult) -> dict[str, Plain]:
 
 
 def _swept_text(swept: SweepResult) -> str:
-    text = f"{len(swept.points)} backups were deleted; removed {swept.removed} objects, {size_text(swept.freed_bytes)}"
-    lines = [text, *(f"{name} waits: {why}" for name, why in swept.waiting)]
+    text = f"{len(swept.points)} backups were deleted; removed {swept.removed} objects ({size_text(swept.freed_bytes)})"
+    lines = [text, *(f"{name} is not deleted yet: {why}" for name, why in swept.waiting)]
     if locked := len(swept.locked) - len(swept.refused):
-        lines.append(f"{locked} objects stay because the storage has locked them; a later sweep deletes them")
+        lines.append(
+            f"{locked} objects were kept because they are locked in the storage backend; a later sweep will delete them"
+        )
     elif not (swept.points or swept.waiting or swept.refused):
         lines.append(
-            "No backup is marked for deletion. `backstay retention plan` shows why each one stays, and until when."
+            "No backups are marked for deletion. Run `backstay retention plan` to see why each backup is kept and until when."
         )
     return "\n".join(lines)

@@ -28,33 +28,34 @@ from backstay.text.plural import counted, enumerated
     "--all",
     "everything",
     is_flag=True,
-    help="Keep all backups and all older revisions that are marked for deletion.",
+    help="Recover all backups and revision history that are marked for deletion.",
 )
 @click.option(
     "--reason",
     default="a person has brought it back",
     metavar="TEXT",
-    help="Why the backups must stay; everybody who can read the storage can read this text.",
+    help="The reason for keeping the backups, which is visible to anyone with read access to the storage.",
 )
 @copies_argument(most_following=None)
 @click.argument("points", metavar="[BACKUP]...", nargs=-1)
 def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everything: bool, reason: str) -> int:
-    """Cancel the deletion of backups in every copy, or only in REPO. Each BACKUP is an id from `backstay list --expired`.
+    """Cancel the pending deletion of backups in every repository, or only in REPO. Each BACKUP is an ID from `backstay list
+    --expired`.
 
-    This works until `retention sweep` has deleted the backup. The next `retention apply` may mark the backup for deletion again;
-    `backstay hold add` prevents that. You can also give the id of a kept backup that is about to lose its old revisions.
-    The exit status is 3 if a copy could not be changed.
+    This is possible until `retention sweep` has deleted the backup. The next `retention apply` may mark the backup for deletion
+    again; use `backstay hold add` to prevent that. You can also specify a retained backup whose revision history is about to be
+    deleted. The exit status is 3 if a repository could not be updated.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
-        raise errors.Usage(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
+        raise errors.Usage(f"--reason must be 1 to {LONGEST_REASON} characters long")
     if bool(points) == everything:
-        raise errors.Usage("give either the ids of the backups to keep, or --all")
+        raise errors.Usage("specify either the IDs of the backups to keep or --all")
     copies = call.all_copies()
     chosen = _choose(copies, points, call.now())
     places = list(dict.fromkeys(name for backup in chosen for name in backup.places))
     if not call.dry_run:
         places = list(copies.run_on(chosen, lambda place, own: place.unmark(own, reason)))
-    word = "Would bring back" if call.dry_run else "Brought back"
+    word = "Would undelete" if call.dry_run else "Undeleted"
     names = [backup.first.id for backup in chosen]
     where = f" in {enumerated(places)}" if places and not call.location else ""
     call.show(
@@ -64,7 +65,7 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
         ),
     )
     again = suggest(OWN, "backstay retention undelete {}", Command("--all") if everything else arguments(names))
-    return warn_of_failures(copies, call.reporting, "may still delete its copy", again=again)
+    return warn_of_failures(copies, call.reporting, "may still delete its copy of the backup", again=again)
 
 
 def _choose(copies: AllCopies, words: Sequence[str], now: datetime) -> list[Backup]:

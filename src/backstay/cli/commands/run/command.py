@@ -39,7 +39,7 @@ lazy from backstay.daemon.service import serve
 @click.option(
     "--once",
     is_flag=True,
-    help="Check once, make a backup if one is due, and exit. Use this option in a systemd timer or a CronJob.",
+    help="Check once, take a backup if one is due, and exit. Use this option in a systemd timer or a CronJob.",
 )
 @click.option(
     "--test",
@@ -48,55 +48,57 @@ lazy from backstay.daemon.service import serve
     help="Save a backup to every repository now, verify it, restore the same data into a temporary directory, and exit.",
 )
 @click.option(
-    "--now", "is_requested", is_flag=True, help="Make a backup in every repository now, even if none is due, and exit."
+    "--now", "is_requested", is_flag=True, help="Back up to every repository now, even if no backup is due, and exit."
 )
 @click.option(
     "--cluster",
     default="",
     metavar="NAME",
-    help="The name of the cluster in backstay.toml; needed if the file has several clusters.",
+    help="The name of the cluster in backstay.toml; required if the file defines several clusters.",
 )
 @click.option(
     "--signing-key",
     multiple=True,
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="A file with the keys that sign backups; needed if the state directory has no signing.key. "
-    "The environment variable BACKSTAY_SIGNING_KEY can contain the path of the file, or the keys themselves.",
+    help="A file containing the keys used to sign backups; required if the state directory does not contain "
+    "signing.key. Alternatively, set the BACKSTAY_SIGNING_KEY environment variable to the file's path or to the keys "
+    "themselves.",
 )
 @click.option(
     "--scratch",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="The directory for the temporary snapshot of etcd.",
+    help="The directory for the temporary etcd snapshot.",
 )
 @click.option(
     "--metrics-file",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="Write metrics for node_exporter to FILE after every run, instead of into `metrics_dir` of backstay.toml.",
+    help="Write node_exporter metrics to FILE after every run; overrides `metrics_dir` in backstay.toml.",
 )
 @click.option(
     "--push-to",
     default="",
     metavar="URL",
-    help="The address of a Pushgateway, which gets the metrics; can also be set in BACKSTAY_PUSH_TO, or as `push_to` in "
-    "backstay.toml.",
+    help="The URL of a Pushgateway to send metrics to; can also be set with BACKSTAY_PUSH_TO or `push_to` in backstay.toml.",
 )
 @click.option(
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program that tests restored backups; by default the etcd of this host.",
+    help="The etcd binary to use for restore tests. Default: this host's etcd.",
 )
 @click.option(
     "--scale",
     type=click.FloatRange(1),
     default=1.0,
     hidden=True,
-    help="For demonstrations: divide all waiting times by this number.",
+    help="Divide all wait times by this factor, for demonstrations.",
 )
-@click.option("--unit-failed", is_flag=True, hidden=True, help="For systemd: only send the alert about a failed unit.")
+@click.option(
+    "--unit-failed", is_flag=True, hidden=True, help="Only send the alert for a failed unit; used by systemd."
+)
 def command(
     call: Call,
     *,
@@ -114,21 +116,22 @@ def command(
     connection: ConnectionSettings,
     access: Access,
 ) -> int:
-    """Back up a cluster of backstay.toml whenever a backup is due. The command keeps running and checks every minute; with
-    --once it checks once and ends, for a timer.
+    """Take scheduled backups of a cluster defined in backstay.toml. The command runs continuously and checks every minute whether a
+    backup is due. With --once, it checks once and exits, for use in a timer.
 
-    Without --identity, it saves one snapshot to every repository where a backup is due, verifies backups, and marks old
-    ones for deletion. With `maintain = true` in backstay.toml, it also drills a new backup each day, and deletes what
-    was marked a day ago. If backstay.toml sets `archive`, it stores every change within seconds, unless --once is given. With
-    --identity it makes no backups: it tests existing ones, merges their files to save space, and deletes expired ones.
+    Without --identity, it saves one snapshot to every repository in which a backup is due, verifies backups, and marks expired ones
+    for deletion. With `maintain = true` in backstay.toml, it also runs a daily restore test on a new backup and deletes backups
+    that were marked a day ago. If backstay.toml sets `archive`, it archives every change within seconds, unless --once is given.
+    With --identity, it does not take backups; instead, it tests existing backups, merges their data files to save space, and
+    deletes expired ones.
 
-    If a namespace or a CustomResourceDefinition was deleted, an extra backup saves its last state for seven days.
-    Every five minutes, it also looks at etcd itself, and sends an alert if a disk fills, for example.
+    When a namespace or a CustomResourceDefinition is deleted, an extra backup preserves its last state for seven days. The command
+    also checks the health of etcd every five minutes and sends an alert if, for example, a disk is filling up.
 
-    The exit status is 3 when only some repositories got their backup, 8 when none did, 12 when etcd could not be read, and
-    75 while this host is still busy with an earlier run.
+    The exit status is 3 if the backup was stored in only some of the repositories, 8 if it was not stored in any, 12 if etcd could
+    not be read, and 75 if a previous run is still in progress on this host.
 
-    For one backup without backstay.toml, use `backstay backup`. `backstay deploy` starts this command for you.
+    For a one-off backup without backstay.toml, use `backstay backup`. `backstay deploy` runs this command for you.
     """
     options = RunOptions(
         cluster=cluster,
@@ -161,9 +164,9 @@ def command(
 def _gateway(address: str, environment: Mapping[str, str]) -> str:
     if "@" in address:
         raise errors.Usage(
-            "the address of the Pushgateway on the command line contains a user name or password",
+            "the Pushgateway URL on the command line contains a user name or password",
             where="--push-to",
-            why="by default, every user of this host can read the command lines of running programs",
-            next_step="remove --push-to, and set the address in the environment variable BACKSTAY_PUSH_TO",
+            why="by default, every user on this host can see the command lines of running processes",
+            next_step="remove --push-to and set the URL in the BACKSTAY_PUSH_TO environment variable",
         )
     return address or environment.get("BACKSTAY_PUSH_TO", "")

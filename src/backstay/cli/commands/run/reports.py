@@ -81,11 +81,19 @@ def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
 
 def plan_text(plan: AgentPlan) -> str:
     """The plan of a run for people."""
-    head = f"Would save now: {', '.join(plan.due)}" if plan.due else f"Nothing is due before {moment(plan.next_start)}"
+    head = (
+        f"Would back up now to {', '.join(plan.due)}"
+        if plan.due
+        else f"No backup is due before {moment(plan.next_start)}"
+    )
     if plan.is_extra_due:
-        head += ", and an extra backup after a deletion" if plan.due else ", except an extra backup after a deletion"
+        head += (
+            ", and take an extra backup because of a deletion"
+            if plan.due
+            else ", except for an extra backup because of a deletion"
+        )
     rows = [(name, time_cell(next_run.start), next_run.why.value) for name, next_run in plan.plans.items()]
-    problems = [f"{name} does not answer: {problem}" for name, problem in plan.unreachable.items()]
+    problems = [f"{name} is unreachable: {problem}" for name, problem in plan.unreachable.items()]
     return "\n".join(
         [head, "", columns(("REPOSITORY", Cell("DUE", "DUE (UTC)"), "WHY"), rows), *map(wrapped_lines, problems)]
     )
@@ -151,22 +159,22 @@ def _own_lines(own: OwnMaintenance | None) -> list[str]:
         return []
     lines = [] if own.drill_failure is None else [f"drill failed: {own.drill_failure}"]
     if isinstance(own.drill_failure, NO_DRILL):
-        lines = [f"no drill: {own.drill_failure}; {own.drill_failure.next_step}"]
+        lines = [f"drill skipped: {own.drill_failure}; {own.drill_failure.next_step}"]
     if (drilled := own.drilled) is not None:
         server = drilled.engine.rpartition(", ")[2]
-        how = "the restored file has the right hashes, but no etcd has served it"
+        how = "the restored file's hashes match, but it was not tested with etcd"
         if server.endswith(SAME_FILE):
-            how = f"the same file that {server.removesuffix(SAME_FILE)} has just started on"
+            how = f"identical to the file just tested with {server.removesuffix(SAME_FILE)}"
         elif drilled.level == DRILLED:
-            how = f"{server} started on it and has all data"
-        lines.append(f"drill in {drilled.seconds:.1f} s: {how}")
+            how = f"{server} started and returned all data"
+        lines.append(f"drill took {drilled.seconds:.1f} s: {how}")
     if own.delete_failure is not None:
-        lines.append(f"nothing deleted: {own.delete_failure}")
+        lines.append(f"no backups deleted: {own.delete_failure}")
     elif own.deleted or own.freed_bytes:
         lines.append(f"deleted: {counted(own.deleted, 'backup')}, {size_text(own.freed_bytes)}")
     if own.waiting:
         name, why = own.waiting[0]
-        lines.append(f"not deleted yet: {len(own.waiting)}; the oldest, {name}: {why}")
+        lines.append(f"awaiting deletion: {len(own.waiting)}; the oldest is {name}: {why}")
     return [f"    {line}" for line in lines]
 
 
@@ -202,7 +210,10 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
     """
     following = f"next run {moment(report.next_start)}"
     if report.turn_of and not report.due:
-        return f"{report.cluster}: it is the turn of {report.turn_of}; if no backup arrives, this host makes one in a few minutes"
+        return (
+            f"{report.cluster}: {report.turn_of} is due to take this backup; if it does not, this host will take over "
+            "in a few minutes"
+        )
     if not report.due:
         # After a failure, nothing is due for a while. Report the failure again, because "nothing is due" sounds like a success.
         waiting = {name: problem for name in report.copies if (problem := report.memory.of(name).problem)}
@@ -210,16 +221,16 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
             kind = errors.catalogue().get(problem)
             cause = problem if kind is None else f"{problem}: {kind.meaning}"
             return advice(
-                "{}: the last run failed, and the next one starts after a pause; {}\n  {}\n"
-                "  `backstay run --now` tries again at once",
+                "{}: the last run failed and will be retried after a delay; {}\n  {}\n  run `backstay run --now` to "
+                "retry immediately",
                 report.cluster,
                 following,
                 cause,
             )
         if any(report.memory.of(name).is_elsewhere for name in report.copies):
-            found = "another host has made a backup"
-            return f"{report.cluster}: nothing is due, because {found}; {following}"
-        return f"{report.cluster}: nothing is due (`--now` makes a backup anyway); {following}"
+            found = "another host has already taken one"
+            return f"{report.cluster}: no backup is due, because {found}; {following}"
+        return f"{report.cluster}: no backup is due (use `--now` to force one); {following}"
     saved = sum(copy_outcome.stored is not None for copy_outcome in report.outcomes)
     lines = [
         f"{report.cluster}: saved to {saved} of {counted(len(report.due), 'repository', 'repositories')}; {following}"
@@ -230,7 +241,7 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
         lines.append(f"  next: {report.source_failure.next_step}")
     if restored is not None:
         keys = f"{counted(restored.plan.facts.keys, 'key')} at revision {restored.plan.revision}"
-        lines.append(f"  drill: restored {keys}, in {restored.seconds:.1f} s")
+        lines.append(f"  drill: restored {keys} in {restored.seconds:.1f} s")
     for outcome in report.outcomes if every_repository else filter(_needs_attention, report.outcomes):
         if outcome.failure is not None:
             lines.append(f"  {outcome.name}: not saved: {outcome.failure}")
@@ -243,16 +254,18 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
         lines.append(f"  {outcome.name}: {outcome.stored.point}, {size_text(outcome.stored.bytes)}{note}")
         if outcome.check is not None:
             lines.append(
-                f"    verified: {outcome.check.verified}; old ones marked for deletion: {outcome.check.removed}"
+                f"    verified: {outcome.check.verified}; old backups marked for deletion: {outcome.check.removed}"
             )
             if outcome.check.recalled:
                 lines.append(
-                    f"    no longer marked, because the retention rules keep them now: {outcome.check.recalled}"
+                    f"    no longer marked for deletion, because the retention rules now keep them: {outcome.check.recalled}"
                 )
         lines += _own_lines(outcome.maintenance)
         lines += [f"    {found}" for found in (*_own_warnings(outcome), *_unmounted_files(outcome))]
         if outcome.check_failure is not None:
-            lines.append(f"    saved, but not verified, and no old one marked: {outcome.check_failure}")
+            lines.append(
+                f"    saved but not verified, so no old backups were marked for deletion: {outcome.check_failure}"
+            )
     lines += _event_lines(report.outcomes, report.started)
     return "\n".join(lines)
 
@@ -260,7 +273,7 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
 def _extra_text(report: AgentReport) -> str:
     saved = dict.fromkeys(outcome.name for outcome in report.extra if outcome.stored is not None)
     result = f"was saved to {' and '.join(saved)}" if saved else "has failed"
-    lines = [f"{report.cluster}: after a deletion, an extra backup {result}"]
+    lines = [f"{report.cluster}: an extra backup triggered by a deletion {result}"]
     for outcome in report.extra:
         if outcome.failure is not None:
             lines.append(f"  {outcome.name}: not saved: {outcome.failure}")
@@ -301,17 +314,21 @@ def _maintenance_as_plain(outcome: MaintenanceOutcome) -> dict[str, Plain]:
 
 def maintenance_text(report: MaintenanceReport) -> str:
     """The run of a maintainer for people."""
-    lines = [f"{report.cluster}: maintained in {report.seconds:.1f} s"]
+    lines = [f"{report.cluster}: maintenance completed in {report.seconds:.1f} s"]
     for outcome in report.outcomes:
         if outcome.result is None:
             lines.append(f"  {outcome.name}: {outcome.failure}")
             continue
         check = outcome.result.check
-        rebuilt = f", drill of the newest in {check.rebuilt_seconds:.1f} s" if check.rebuilt_seconds is not None else ""
+        rebuilt = (
+            f", latest backup test-restored in {check.rebuilt_seconds:.1f} s"
+            if check.rebuilt_seconds is not None
+            else ""
+        )
         swept = f"{outcome.result.swept} deleted, {size_text(outcome.result.freed_bytes)} freed"
         lines.append(f"  {outcome.name}: {check.verified} verified{rebuilt}; {outcome.result.merged} merged; {swept}")
         if outcome.failure is not None:
-            lines.append(f"    no drill: {outcome.failure}; {outcome.failure.next_step}")
+            lines.append(f"    drill not completed: {outcome.failure}; {outcome.failure.next_step}")
         lines += [f"    {found}" for found in outcome.result.findings if found.severity > Severity.NOTE]
     return "\n".join(lines)
 
@@ -324,6 +341,7 @@ def rebuilds_plain(rebuilds: Mapping[str, bool]) -> dict[str, Plain]:
 def rebuilds_text(rebuilds: Mapping[str, bool]) -> str:
     """The plan of a maintainer for people."""
     return "\n".join(
-        f"{name}: would verify{' and drill the newest backup' if wanted else ''}, merge, sweep"
+        f"{name}: would verify{' and test-restore the latest backup' if wanted else ''}, merge data files and delete "
+        "marked backups"
         for name, wanted in rebuilds.items()
     )

@@ -66,10 +66,10 @@ def private_url() -> str:
 def connection_help(url: str) -> str:
     """Return the text that explains how to connect to the private socket."""
     return (
-        "Serving the backup on a socket that other users cannot open. To connect:\n"
-        f"  {suggest(OWN, 'backstay keys live --endpoints {}', url)}\n"
-        f"  {suggest(READ_ONLY, 'etcdctl get / --prefix --keys-only --endpoints {}', url)}\n"
-        "To use a TCP port instead, add --listen-client-urls."
+        "Serving the backup on a socket that other users cannot access. To connect:\n  "
+        f"{suggest(OWN, 'backstay keys live --endpoints {}', url)}\n  "
+        f"{suggest(READ_ONLY, 'etcdctl get / --prefix --keys-only --endpoints {}', url)}\nTo use a TCP port instead, "
+        "add --listen-client-urls."
     )
 
 
@@ -79,7 +79,7 @@ def connection_help(url: str) -> str:
     backstay serve --data-dir /var/lib/backstay
     # TLS with a new self-signed certificate; `backstay pki init` creates trusted ones
     backstay serve --data-dir data --listen-client-urls https://0.0.0.0:2379 --auto-tls
-    # a backup as a read-only etcd, at once
+    # serve a backup directly as a read-only etcd
     backstay serve --from backup.db --at-revision 4711
     backstay serve --from s3://bucket/etcd --at 2026-11-25T00:10 --identity operator.key
     backstay serve --config-file /etc/etcd/etcd.yaml
@@ -91,20 +91,20 @@ def connection_help(url: str) -> str:
     metavar="FILE|DIRECTORY|REPO",
     help="Serve a backup read-only: a snapshot, a data directory, or a backup in a repository.",
 )
-@click.option("--at-revision", type=click.IntRange(min=1), metavar="N", help="With --from: the revision to serve.")
+@click.option("--at-revision", type=click.IntRange(min=1), metavar="N", help="With --from, the revision to serve.")
 @click.option(
     "--at",
     default="",
     metavar="BACKUP",
-    help="With --from REPO, which state: latest, a tag, an ID, a revision, a time, before-delete:KEY. "
-    "Default: the newest saved state.",
+    help="With --from REPO, the restore point to serve: latest, a tag, an ID, a revision, a time, or "
+    "before-delete:KEY. Default: the most recent saved state.",
 )
-@click.option("--cluster", default="", metavar="NAME", help="With --from REPO: only backups of this cluster.")
+@click.option("--cluster", default="", metavar="NAME", help="With --from REPO, use only backups of this cluster.")
 @click.option(
     "--scratch",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="With --from REPO: the directory for the temporary file with the restored data.",
+    help="With --from REPO, the directory for the temporary file that holds the restored data.",
 )
 @adopt_log_option
 @click.option(
@@ -117,11 +117,11 @@ def connection_help(url: str) -> str:
     "--without-key",
     multiple=True,
     metavar="KEY",
-    help="Start although this encryption key is lost. The values encrypted with this key cannot be read any more.",
+    help="Start even though this encryption key has been lost. Values encrypted with it can no longer be read.",
 )
 @repository_options
-@click.option("--print-systemd-unit", is_flag=True, help="Print a systemd unit for these flags, and exit.")
-@click.option("--version", is_flag=True, help="Print the version of etcd that clients see, and exit.")
+@click.option("--print-systemd-unit", is_flag=True, help="Print a systemd unit for these flags and exit.")
+@click.option("--version", is_flag=True, help="Print the etcd version reported to clients and exit.")
 @output_options
 @dry_run_option
 def command(
@@ -141,22 +141,22 @@ def command(
     output: Format,
     **etcd_flags: Any,
 ) -> None:
-    """Run an etcd v3 server in one process.
+    """Run an etcd v3-compatible server in a single process.
 
-    It accepts most of etcd's flags and ETCD_* variables, or its --config-file. The data directory has etcd's own format: real etcd
-    3.4 to 3.7 starts on a directory that this command has created. And this command starts on the directory of an etcd with a
-    single member. Clients see etcd 3.7.3.
+    The server accepts most of etcd's flags and ETCD_* environment variables, as well as an etcd --config-file. The data directory
+    uses etcd's on-disk format: etcd 3.4 to 3.7 can start on a directory created by this command, and this command can start on the
+    data directory of a single-member etcd cluster. The server reports its version to clients as etcd 3.7.3.
 
-    With --from, the server is read-only. A backup of a repository is first rebuilt and verified, in a temporary file that
-    disappears when the server ends. Unless you specify --listen-client-urls, it listens on a unix socket that only you can open,
-    and prints how to connect.
+    With --from, the server is read-only. A backup in a repository is first restored to a temporary file and verified; the file is
+    removed when the server exits. Unless you specify --listen-client-urls, the server listens on a Unix socket that only you can
+    access and prints connection instructions.
 
-    With --encryption-config, values are encrypted on disk, in backups and in snapshots; clients notice nothing.
+    With --encryption-config, values are encrypted on disk, in backups and in snapshots. Encryption is transparent to clients.
 
-    SIGTERM and SIGINT stop the server; requests get 5 seconds to finish. SIGHUP reloads certificates and keys. -o applies only to
-    --dry-run.
+    SIGTERM and SIGINT stop the server, giving in-flight requests 5 seconds to finish. SIGHUP reloads certificates and keys. -o
+    applies only to --dry-run.
 
-    For a real etcd, also with several members, use `backstay cluster up`.
+    To run a real etcd with one or more members, use `backstay cluster up`.
     """
     flags = given_flags(etcd_flags)
     if version:
@@ -170,7 +170,7 @@ def command(
     ):
         if given_too and source is None:
             raise errors.Usage(
-                f"{flag} works only together with --from",
+                f"{flag} can only be used with --from",
                 where=flag,
                 next_step=f"add --from with a backup, or remove {flag}",
             )
@@ -202,7 +202,7 @@ def command(
         except errors.BackstayError as problem:
             if backup is None and isinstance(problem, _DAMAGE):
                 problem.next_step = advice(
-                    "if this store has backups, run `backstay recover`. Otherwise, {}", problem.next_step
+                    "if you have backups of this server, run `backstay recover`. Otherwise, {}", problem.next_step
                 )
             raise
 
@@ -262,7 +262,7 @@ def _read_file(path: str) -> bytes:
     except OSError as problem:
         kind = errors.SourceNotFound if isinstance(problem, FileNotFoundError) else errors.SourceUnreadable
         why = problem.strerror or str(problem)
-        step = "specify a YAML file with etcd's settings that this user can read, or leave out --config-file"
+        step = "specify a readable YAML file containing etcd settings, or omit --config-file"
         raise kind(f"the --config-file `{path}` cannot be read", where=path, why=why, next_step=step) from problem
     if len(content) > LARGEST_FILE:
         raise errors.SettingInvalid(f"the --config-file `{path}` is larger than {LARGEST_FILE >> 20} MiB", where=path)

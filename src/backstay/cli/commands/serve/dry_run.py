@@ -55,7 +55,7 @@ def _lines(plan: dict[str, Any]) -> list[str]:
     if plan["source"] is not None:
         where = f"{plan['source']}, read-only"
     else:
-        where = f"{plan['data_directory']}, {'a new store' if plan['founds'] else 'as it is'}"
+        where = f"{plan['data_directory']}, {'new database' if plan['founds'] else 'existing database'}"
     quota = "none" if plan["quota_bytes"] < 0 else size_text(plan["quota_bytes"])
     rows = {
         "serves": where,
@@ -71,7 +71,7 @@ def _lines(plan: dict[str, Any]) -> list[str]:
     for notice in plan["notices"]:
         about = ", ".join(f"{name}: {value}" for name, value in notice.items() if name != "message")
         lines.append(f"note: {notice['message']}" + (f" ({about})" if about else ""))
-    return [*lines, "Nothing was changed."]
+    return [*lines, "No changes were made."]
 
 
 _UNIT = """\
@@ -81,18 +81,18 @@ _UNIT = """\
 Description=backstay: an etcd v3 store
 After=network-online.target
 Wants=network-online.target
-# Real etcd would use the same ports.
+# etcd.service would listen on the same ports.
 Conflicts=etcd.service
 
 [Service]
 Type=notify
-# Relative paths start here.
+# Relative paths are resolved against this directory.
 WorkingDirectory={directory}
 ExecStart={command}
 ExecReload=/bin/kill -HUP $MAINPID
-# It stops within seconds. After a kill, the directory still opens.
+# The server stops within seconds. The data directory remains usable even if it is killed.
 TimeoutStopSec=30
-# The exit status if the service is stopped before it is ready.
+# The server exits with this status if it is stopped before it is ready.
 SuccessExitStatus=130
 Restart=on-failure
 RestartSec=2
@@ -110,7 +110,7 @@ WantedBy=multi-user.target
 
 
 _KEYS = """\
-# The keys of the encrypted values must not reach the disk.
+# Prevent encryption keys from being written to swap or core dumps.
 MemorySwapMax=0
 LimitCORE=0
 """

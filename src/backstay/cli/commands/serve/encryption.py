@@ -31,10 +31,10 @@ class StoreEncryption:
         """The options of the command; None if no file is given. Raises `Usage` for --without-key alone."""
         if file is None and given_up:
             raise errors.Usage(
-                "--without-key works only together with --encryption-config",
+                "--without-key can only be used with --encryption-config",
                 where="--without-key",
-                next_step="add --encryption-config with a file that has the key to use from now on. The key that you name in "
-                "--without-key counts as lost, and the values encrypted with it stay unreadable",
+                next_step="add --encryption-config with a file containing the key to use from now on. The key given "
+                "in --without-key is treated as lost, and values encrypted with it remain unreadable",
             )
         return cls(file, given_up) if file is not None else None
 
@@ -74,6 +74,6 @@ class StoreEncryption:
         _log.info("encrypting values at rest" if names else "storing values as plain text", extra=fields(keys=names))
         if is_readable_by_others(self.file):
             _log.warning(
-                "other users of this host can read the file with the encryption keys", extra=fields(file=str(self.file))
+                "the encryption key file is readable by other users on this host", extra=fields(file=str(self.file))
             )
         return keys

@@ -64,7 +64,7 @@ def etcd_options() -> list[click.Parameter]:
             [f"--{CONFIG_FILE}", f"{_PREFIX}config_file"],
             metavar="FILE",
             section="Member",
-            help="etcd's configuration file; with this file, etcd's other flags and variables are ignored.",
+            help="An etcd configuration file; if given, all other etcd flags and environment variables are ignored.",
         )
     ]
     options += [_option(flag, group.value) for group, flags in GROUPS.items() for flag in flags]

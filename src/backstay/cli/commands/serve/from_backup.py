@@ -73,18 +73,18 @@ class ServedBackup:
                 source = chosen_snapshot(source, unpacking, beside_log, at=self.at, cluster=self.cluster)
             elif self.at or self.cluster:
                 raise errors.Usage(
-                    f"--at and --cluster work only with a repository, and `{self.source}` is not a repository",
+                    f"--at and --cluster require a repository, but `{self.source}` is not a repository",
                     where=self.source,
-                    next_step="remove --at and --cluster; to serve an older state of a file, add --at-revision N",
+                    next_step="remove --at and --cluster; to serve an earlier revision from a file, add --at-revision N",
                 )
             with local_snapshot(source, self.access, SilentProgress(), self.scratch) as path:
                 return open_backup(settings, path, self.at_revision, unpacking=unpacking, keys=keys)
         location, at, access = found
         if at and self.at:
             raise errors.Usage(
-                f"you named two backups: `{at}` after the @, and `{self.at}` with --at",
+                f"two different backups were specified: `{at}` after the @ and `{self.at}` with --at",
                 where="--at",
-                next_step="remove one of the two",
+                next_step="specify only one of them",
             )
         scratch = access.scratch(self.scratch)
         with opened_repository(location, access, Reporting(quiet=True)) as repository:
@@ -94,7 +94,9 @@ class ServedBackup:
             report_unread(choice, beside_log)
             chosen = choice.state
             revision = self.at_revision if self.at_revision is not None else chosen.revision
-            _log.info("rebuilding a backup", extra=fields(point=chosen.point.id, scratch=str(scratch)))
+            _log.info(
+                "restoring a backup to a temporary file", extra=fields(point=chosen.point.id, scratch=str(scratch))
+            )
             if not repository.is_sealed:
                 _log.warning(
                     "the repository is not encrypted: anyone who can read the storage can read the backups, which may contain "

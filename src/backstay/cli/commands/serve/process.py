@@ -153,7 +153,7 @@ def _reload(served: Served, environment: Mapping[str, str]) -> None:
         served.reload_certificates()
     except BackstayError as problem:
         _log.error(
-            "cannot reload the certificates; the server continues with the old certificates",
+            "cannot reload the certificates; continuing with the old certificates",
             extra=fields(error=str(problem)),
         )
     else:
@@ -166,7 +166,7 @@ async def _change_keys(change: Coroutine[None, None, None]) -> None:
         await change
     except BackstayError as problem:
         _log.error(
-            "cannot reload the encryption keys; the server continues with the old keys",
+            "cannot reload the encryption keys; continuing with the old keys",
             extra=fields(error=str(problem)),
         )
 
@@ -174,7 +174,7 @@ async def _change_keys(change: Coroutine[None, None, None]) -> None:
 def _say_failure(over: asyncio.Future[None]) -> None:
     problem = None if over.cancelled() else over.exception()
     if isinstance(problem, BackstayError):
-        message = "the store cannot continue; it acknowledges nothing more"
+        message = "the database has failed; no further requests will be acknowledged"
         _log.critical(message, extra=fields(error=str(problem), code=problem.kind.code))
     elif problem is not None:
         _log.critical("the server failed", exc_info=problem)
