@@ -21,8 +21,8 @@ _LOG_BYTES, _LOG_LINES, _LOG_CHARACTERS = 65_536, 20, 4000
 """`log_tail` reads this many bytes from the end of a log, and returns at most this many lines and characters."""
 
 HOW_TO_GET_ETCD = (
-    "download a release from https://github.com/etcd-io/etcd/releases, or install the package etcd-server (but not on a "
-    "machine for labs); then put the program on the PATH, or specify it with --etcd FILE"
+    "download a release from https://github.com/etcd-io/etcd/releases or install the etcd-server package (except on "
+    "a machine used for labs), then put the binary on the PATH or specify it with --etcd FILE"
 )
 
 _WRAPPER = re.compile(
@@ -58,9 +58,9 @@ def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -
         program = probe(named)
         if program is None:
             raise errors.EtcdProgramMissing(
-                f"`{named}` is not an etcd program that runs on this machine",
+                f"`{named}` is not an etcd binary that can run on this machine",
                 where=str(named),
-                why="it is a script that starts a container, or an etcd with its own settings"
+                why="it is a wrapper script that starts a container or starts etcd with its own settings"
                 if _is_wrapper(named)
                 else "",
             )

@@ -132,10 +132,10 @@ def missing_in(release: str, typed: Iterable[str]) -> Iterator[tuple[str, str]]:
         return
     for name in sorted(typed):
         if (gone := _removed_in(name)) is not None and minor >= gone:
-            yield name, f"{gone[0]}.{gone[1]} has removed it{_instead(name)}"
+            yield name, f"it was removed in {gone[0]}.{gone[1]}{_instead(name)}"
         since = next((first for first, names in ADDED.items() if name in names), None)
         if since is not None and minor < since:
-            yield name, f"it exists since {since[0]}.{since[1]}"
+            yield name, f"it was added in {since[0]}.{since[1]}"
 
 
 def _removed_in(name: str) -> Minor | None:

@@ -60,7 +60,7 @@ def refusals(etcd: Installation, release: str, addresses: frozenset[str]) -> Ite
     for name in etcd.set_twice:
         yield Fault.SET_TWICE, f"--{name} and {variable_of(name)} are both set"
     for name, why in missing_in(release, etcd.typed):
-        yield Fault.UNKNOWN, f"etcd {release} has no --{name}: {why}"
+        yield Fault.UNKNOWN, f"etcd {release} does not support --{name}: {why}"
     for mistake in mistakes(etcd, addresses):
         yield Fault.INVALID, str(mistake)
 
@@ -79,22 +79,26 @@ def mistakes(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]
     """The values that etcd refuses at each start. `addresses` are the IP addresses of this host."""
     flags = etcd.flags
     for word in etcd.strays[:1]:
-        yield Mistake(f"`{word}` is on etcd's command line, but is not a flag{_why_among_flags(word)}")
+        yield Mistake(f"`{word}` is on etcd's command line but is not a flag{_why_among_flags(word)}")
     for name in sorted(NUMBERS & flags.keys()):
         if etcd_flags.number(flags, name) is None:
-            yield Mistake(f"--{name}={flags[name]} is not a whole number", name, _as_number(flags[name]))
+            yield Mistake(f"--{name}={flags[name]} is not an integer", name, _as_number(flags[name]))
     yield from _in_addresses(etcd, addresses)
     yield from _overlapping(flags)
     for side, name in (("", "listen-client-urls"), ("peer-", "listen-peer-urls")):
         has_pair = flags.get(f"{side}cert-file") and flags.get(f"{side}key-file")
         if "https:" in flags.get(name, "") and not has_pair and not etcd_flags.is_on(flags, f"{side}auto-tls"):
-            yield Mistake(f"--{name} has an https address, but --{side}cert-file and --{side}key-file are not both set")
+            yield Mistake(
+                f"--{name} contains an https URL, which requires both --{side}cert-file and --{side}key-file to be set"
+            )
     suites = urls_of(flags, "cipher-suites")
     if unknown := [suite for suite in suites if suite not in CIPHER_SUITES]:
         rest = ",".join(suite for suite in suites if suite in CIPHER_SUITES)
-        yield Mistake(f"--cipher-suites has {unknown[0]}, which etcd does not know", "cipher-suites", rest or None)
+        yield Mistake(
+            f"--cipher-suites contains {unknown[0]}, which etcd does not recognise", "cipher-suites", rest or None
+        )
     if (state := flags.get("initial-cluster-state", "new")) not in ("new", "existing"):
-        yield Mistake(f"--initial-cluster-state={state} is neither new nor existing")
+        yield Mistake(f"--initial-cluster-state={state} is invalid: it must be new or existing")
     heartbeat = etcd_flags.number(flags, "heartbeat-interval", default=100)
     election = etcd_flags.number(flags, "election-timeout", default=1000)
     if heartbeat is not None and election is not None and election < 5 * heartbeat:
@@ -119,20 +123,18 @@ def in_membership(etcd: Installation, addresses: frozenset[str]) -> Mistake | No
     if not own:
         here = {member for member, url in listed if host_of(url) in addresses} or {*names}
         right = known_as or (here.pop() if len(here) == 1 else "")
-        return Mistake(f"--name is {name}, and --initial-cluster has {', '.join(names)}", "name", right)
+        return Mistake(f"--name is {name}, but --initial-cluster lists {', '.join(names)}", "name", right)
     if advertised < own:
         return Mistake(
-            f"--initial-cluster has the name {name} for {len(own)} members, but each member needs its own name"
+            f"--initial-cluster uses the name {name} for {len(own)} members, but member names must be unique"
         )
     has_names = not all(map(_can_listen_at, own))  # only etcd can look them up, and two names may have the same address
     if _numeric(own) == _numeric(advertised) or (has_names and DEFAULT_PEER_URL not in advertised):
         return None
     if known_as:
-        return Mistake(
-            f"--name is {name}, but --initial-cluster has the name {known_as} for this address", "name", known_as
-        )
+        return Mistake(f"--name is {name}, but --initial-cluster lists this address as {known_as}", "name", known_as)
     told, wanted = ",".join(sorted(advertised)), ",".join(sorted(own))
-    why = f"--initial-cluster has {wanted} for {name}, but --{ADVERTISED} is {told}"
+    why = f"--initial-cluster lists {wanted} for {name}, but --{ADVERTISED} is {told}"
     if has_names or set(map(host_of, own)) <= addresses:
         return Mistake(why, ADVERTISED, wanted)
     return Mistake(why, "initial-cluster", flags["initial-cluster"].replace(f"{name}={wanted}", f"{name}={told}"))
@@ -147,7 +149,7 @@ def in_joining(etcd: Installation) -> Mistake | None:
         or etcd.flags.keys() & {"discovery", "discovery-srv"}
     ):
         return None
-    return Mistake("--initial-cluster names no other member, but --initial-cluster-state is existing")
+    return Mistake("--initial-cluster-state is existing, but --initial-cluster does not list any other member")
 
 
 def _in_addresses(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]:
@@ -158,12 +160,12 @@ def _in_addresses(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mis
             host = host_of(url)
             if why := _why_no_url(url):
                 right = flags[name].replace(url, _corrected(url, name, flags, here)) if here or "//:" not in url else ""
-                yield Mistake(f"--{name} has {url}, {why}", name, right)
+                yield Mistake(f"--{name} contains {url}, {why}", name, right)
             elif name in LISTEN_FLAGS and not _can_listen_at(url):
-                why = f"--{name}={url} has a host name, and etcd listens on IP addresses only"
+                why = f"--{name}={url} contains a host name, but etcd can listen only on IP addresses"
                 yield Mistake(why, name, with_host(flags[name], host, here) if here else "")
             elif name in LISTEN_FLAGS and etcd.has_own_network and host in addresses and not is_loopback(host):
-                why = f"--{name} has {host}, an address of the host, but the container has its own network"
+                why = f"--{name} contains the host's address {host}, but the container does not use the host network"
                 yield Mistake(why, name, with_host(flags[name], host, "0.0.0.0"))
     if (
         (told := flags.get("listen-client-urls"))
@@ -173,7 +175,7 @@ def _in_addresses(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mis
     ):
         right = told if {*map(host_of, urls_of(flags, "listen-client-urls"))}.isdisjoint(EVERYWHERE) else ""
         right = right or (with_host(with_host(told, "0.0.0.0", own), "::", own) if own else "")
-        why = "--listen-client-urls is set, but --advertise-client-urls is not; etcd needs both"
+        why = "--listen-client-urls is set, but --advertise-client-urls is not; etcd requires both"
         yield Mistake(why, "advertise-client-urls", re.sub(r"(:\d+)/", r"\1", right))
 
 
@@ -187,7 +189,7 @@ def _overlapping(flags: Mapping[str, str]) -> Iterator[Mistake]:
         if port_of(url) == port_of(other) and (name != other_name if len(hosts) == 1 else hosts & {*EVERYWHERE}):
             narrow = other if host_of(url) in EVERYWHERE else url
             kept = ",".join(listed for listed in urls_of(flags, name) if listed != narrow)
-            why = f"--{name} has {url}, and --{other_name} has {other}, but etcd cannot listen twice at one port"
+            why = f"--{name} contains {url} and --{other_name} contains {other}, but etcd cannot listen on the same port twice"
             yield Mistake(why, name, kept if name == other_name else "")
 
 
@@ -207,11 +209,11 @@ def _why_no_url(url: str) -> str:
         return "which does not begin with http:// or https://"
     _, _, rest = url.partition("://")
     if "/" in rest:
-        return "and etcd accepts nothing after the port, not even a slash"
+        return "but etcd does not accept anything after the port, even a trailing slash"
     if rest.startswith(":") and not rest.startswith("::"):
-        return "which has no IP address; maybe a variable is empty"
+        return "which has no IP address, possibly because an environment variable is empty"
     if _lacks_brackets(rest):
-        return "whose IPv6 address needs brackets"
+        return "whose IPv6 address must be enclosed in brackets"
     return "" if re.search(r":\d+$", rest) else "which has no port"
 
 
@@ -238,11 +240,14 @@ def _lacks_brackets(rest: str) -> bool:
 def _why_among_flags(word: str) -> str:
     """Why systemd passes a word to etcd that is not one of its flags; "" for an unknown reason."""
     if word == "\\":
-        return ", so systemd ignores the lines below ExecStart=: a line continues only if it ends with one backslash, and no space"
+        return (
+            ", so systemd ignores the lines after ExecStart=: a continued line must end with a single backslash and "
+            "no trailing space"
+        )
     if OF_SYSTEMD.match(word):
-        return ": the line above it ends with a backslash, which joins the two lines"
+        return ": the preceding line ends with a backslash, which joins the two lines"
     if REDIRECTION.match(word):
-        return ": systemd starts programs without a shell, so it cannot write their output to a file in this way"
+        return ": systemd does not run commands through a shell, so output redirection does not work"
     return ""
 
 

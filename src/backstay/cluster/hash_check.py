@@ -55,7 +55,7 @@ def agreed(
             f"{name} has HashKV {answer.hash} at revision {answer.revision}" for name, answer in answers.items()
         )
     elif isinstance(problem, errors.RevisionFuture):
-        why = f"{problem.where} does not have the newest revisions"
+        why = f"{problem.where} is missing the latest revisions"
     else:
         raise problem
     raise errors.MembersDisagree(
@@ -63,7 +63,7 @@ def agreed(
         where=where,
         why=why
         + (
-            f"; the data from which the cluster was created has HashKV {promise.hash} at revision {promise.revision}"
+            f"; the source that the cluster was created from has HashKV {promise.hash} at revision {promise.revision}"
             if promise
             else ""
         ),

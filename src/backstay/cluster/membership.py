@@ -82,7 +82,7 @@ class Membership:
             look()
             learner = self.at(peer_urls)
             if learner is None:
-                raise self.refusal(f"somebody has removed {name} from the cluster", where=self.where)
+                raise self.refusal(f"{name} has been removed from the cluster", where=self.where)
             if learner.is_learner:
                 self.client.cluster.promote(learner.member_id)
 
@@ -90,7 +90,7 @@ class Membership:
             member = self.at(peer_urls)
             return member is not None and not member.is_learner
 
-        self.until(is_voter, try_it, f"making {name} a voter", has_copied)
+        self.until(is_voter, try_it, f"promoting {name} to a voting member", has_copied)
 
     def remove(self, member_id: MemberId, name: str) -> None:
         """Remove a member permanently. Raises the errors of `until`."""
@@ -145,7 +145,7 @@ class Membership:
         Raises `refusal` if etcd keeps refusing while `moves` returns the same value. An error that another attempt would not
         change is raised immediately.
         """
-        why = "etcd has accepted the change, but does not show it"
+        why = "etcd accepted the change, but its member list does not reflect it"
         while True:
             position = moves()
             for _ in poll(self.clock, timeout=CHANGE_SECONDS, interval=POLL_SECONDS):

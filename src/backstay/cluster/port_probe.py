@@ -61,7 +61,7 @@ def _try_port(url: str, *, resolves_like_etcd: bool, seconds: float = CONNECT_SE
     try:
         socket.create_connection((host, port), timeout=seconds).close()
     except socket.gaierror, UnicodeError:
-        return Attempt(Reach.UNREACHABLE, f"the name {host} has no address") if resolves_like_etcd else None
+        return Attempt(Reach.UNREACHABLE, f"{host} does not resolve to an address") if resolves_like_etcd else None
     except OSError as problem:
         reach = Reach.REFUSED if isinstance(problem, ConnectionRefusedError) else Reach.UNREACHABLE
         return Attempt(reach, problem.strerror or str(problem))

@@ -30,7 +30,7 @@ from backstay.runtime.wait import poll
 
 READY_SECONDS = 60.0
 POLL_SECONDS = 0.05
-MORE_MEMORY = "give this host, unit or pod more memory, or test the backups on another machine"
+MORE_MEMORY = "allocate more memory to this host, unit or pod, or run the restore tests on another machine"
 _ENDING_SECONDS = 1.0
 """A client notices the end of etcd before its parent does."""
 _REFUSAL = re.compile(r"""^.*(?:"level":"(?:fatal|panic)"|panic:| C \| ).*""", re.MULTILINE)
@@ -78,13 +78,13 @@ def quarantined(
         try:
             options = ConnectionOptions.of([f"unix://{sockets / _CLIENTS}"])
             if not _wait(process, options, clock, timeout):
-                raise errors.DeadlineExceeded(f"no answer within {timeout:.0f} seconds")
+                raise errors.DeadlineExceeded(f"no response within {timeout:.0f} seconds")
             yield QuarantinedEtcd(options, program.version, clock.monotonic() - begun)
         except BackstayError as problem:
             if (status := _exit_status(process)) is not None:
                 raise _error_of_exit(status, log_path, f"etcd {program.version}", data_dir) from problem
             if isinstance(problem, errors.DeadlineExceeded):
-                what = "the etcd that tests the restored data did not answer in time"
+                what = "the temporary etcd for the restore test timed out"
                 raise errors.DrillAborted(what, why=problem.why or problem.what) from problem
             raise
         finally:
@@ -98,17 +98,17 @@ def _error_of_exit(status: int, log_path: Path, etcd: str, data_dir: Path) -> Ba
     """
     last_words = log_tail(log_path)
     if status in (KILLED, -signal.SIGKILL):  # we have asked the kernel to take this etcd first
-        what = "the etcd that tests the restored data was killed, probably for lack of memory"
+        what = "the temporary etcd for the restore test was killed, probably because it ran out of memory"
         return errors.MemoryExhausted(what, next_step=MORE_MEMORY)
     log = log_path.read_text("utf-8", "replace") if file_status.exists(log_path) else ""
     if found := _LACK_OF_MEMORY.search(log):
-        what = "the etcd that tests the restored data ran out of memory"
+        what = "the temporary etcd for the restore test ran out of memory"
         return errors.MemoryExhausted(what, why=found[0], next_step=MORE_MEMORY)
     refusals = _REFUSAL.findall(log)
     if refusals and not any(map(_TROUBLE_OF_HOST.search, refusals)):
-        what = f"{etcd} does not start with the data in `{data_dir}`"
+        what = f"{etcd} failed to start with the data in `{data_dir}`"
         return errors.EtcdDoesNotStart(what, where=str(log_path), why=last_words)
-    return errors.DrillAborted(f"{etcd} has ended before it had tested the restored data", why=last_words)
+    return errors.DrillAborted(f"{etcd} exited before the restore test was complete", why=last_words)
 
 
 def _exit_status(process: subprocess.Popen[bytes]) -> int | None:

@@ -95,8 +95,8 @@ def has_other_data(data_directory: Path, earlier: DataStamp, *, was_empty: bool)
 def data_has_changed(names: str) -> errors.BackstayError:
     """The error for the members with these `names`."""
     return errors.RecoveryOvertaken(
-        f"the data of {names} is no longer what the plan has shown, so nothing was changed",
-        next_step="run the same command again",
+        f"the data on {names} no longer matches the plan, so nothing was changed",
+        next_step="rerun the command",
     )
 
 

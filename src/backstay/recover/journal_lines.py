@@ -105,10 +105,11 @@ def plan_fields(lines: list[dict[str, Any]]) -> dict[str, Any]:
 def unreadable(path: Path, problem: Exception) -> BackstayError:
     """The error for a journal that this release does not understand."""
     return errors.FormatInvalid(
-        "the journal of a recovery cannot be read",
+        "cannot read the recovery journal",
         where=str(path),
         why=str(problem),
-        next_step="if another release of backstay began this recovery, use that release to resume or roll back",
+        next_step="if this recovery was started by a different version of backstay, use that version to resume it or "
+        "roll it back",
     )
 
 

@@ -41,7 +41,7 @@ def exclusive(host: Host, disk: Disk, *, has_driver: bool = False) -> Iterator[P
             raise errors.RecoveryUnfinished(
                 "another recovery or repair is running on this host",
                 where=str(directory),
-                next_step="wait until that command has ended, then run the same command again",
+                next_step="wait for it to finish, then rerun the command",
             ) from None
         if not has_driver:
             refuse_other_administrator(host)
@@ -60,7 +60,8 @@ def refuse_other_administrator(host: Host) -> None:
 def other_administrator(host: Host) -> errors.BackstayError:
     """The error for whoever finds `ADMINISTRATOR` locked."""
     return errors.RecoveryUnfinished(
-        "another command with --hosts or --statefulset is working on this host",
+        "another command with --hosts or --statefulset is operating on this host",
         why=host.path(ADMINISTRATOR).read_text(errors="replace"),
-        next_step="wait until that command has ended. If its machine is lost, this host is free again within a minute",
+        next_step="wait for that command to finish. If the machine running it has failed, the lock on this host is "
+        "released within a minute",
     )

@@ -41,12 +41,12 @@ def why_incomplete(store: OpenedStore, files: MemberFiles) -> str:
 def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
     """Why the entry `applied`, which leads to `revision`, may not be the last entry of the member; "" if it is."""
     if last_write(files) is None:
-        return "the member has no log"
+        return "the member has no WAL"
     last = end_of_log(files.log).last.index
     if why := why_log_may_be_cut(files.log, last_index=last, may_be_restored=applied < revision):
         return why
     names = (raft_snapshot.parse_name(path.name) for path in file_status.glob(files.database.parent, "*.snap"))
     reached = max([last, *(name.index for name in names if name is not None)])
     if applied < reached:
-        return f"the member had reached entry {reached} of its log, but only the entries up to {applied} can be used"
-    return "" if applied == reached else f"the log ends at entry {reached}, before the data"
+        return f"the member had reached WAL entry {reached}, but only entries up to {applied} are usable"
+    return "" if applied == reached else f"the WAL ends at entry {reached} and is behind the data"

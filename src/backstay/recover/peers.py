@@ -122,7 +122,7 @@ def as_stored(members: Iterable[results.Member]) -> tuple[Member, ...]:
 def refusal_of(health: EndpointHealth) -> str:
     """Why a member that answers reads refuses writes; empty if it has no alarm."""
     alarms = ", ".join(sorted({AlarmType(alarm.alarm).name for alarm in health.alarms}))
-    return f"etcd refuses writes, because it has the alarm {alarms}" if alarms else ""
+    return f"etcd is rejecting writes because of an active alarm: {alarms}" if alarms else ""
 
 
 def hash_at(revision: int, member: MemberState, etcd: Installation, clock: Clock) -> DataHash | None:
@@ -184,7 +184,11 @@ def all_hosts_first(members: Iterable[Member | MemberState]) -> str:
 
 def use_all_hosts(hosts: str) -> str:
     """Like `all_hosts_first`, for this value of --hosts."""
-    return advice("`backstay recover --hosts {}` does all this in one command. Without ssh, ", hosts) if hosts else ""
+    return (
+        advice("`backstay recover --hosts {}` does all of this in one command. If SSH is not available, ", hosts)
+        if hosts
+        else ""
+    )
 
 
 def with_short_deadline(urls: Iterable[str], credentials: Credentials) -> ConnectionOptions:

@@ -116,14 +116,14 @@ class Recovery:
         _refuse_unresumable(journal)
         if running_recovery(self._tools.host, self._tools.disk, self._tools.clock) is not None:
             raise errors.RecoveryUnfinished(
-                f"the recovery {journal.plan.id} is still running",
+                f"recovery {journal.plan.id} is still running",
                 where=str(journal.path),
                 why=describe_progress(journal),
-                next_step=advice("`sudo backstay recover --resume` shows its progress and its report"),
+                next_step=advice("run `sudo backstay recover --resume` to see its progress and report"),
             )
         source = f" from {journal.plan.source}" if isinstance(journal.plan, RecoverPlan) else ""
         raise errors.RecoveryUnfinished(
-            f"the recovery {journal.plan.id}{source} is not finished",
+            f"recovery {journal.plan.id}{source} has not finished",
             where=str(journal.path),
             next_step=resume_advice(journal),
         )
@@ -208,10 +208,10 @@ class Recovery:
         """Raise `RecoveryUnfinished` if this host has begun to found a cluster: then it cannot vote for another host."""
         if self.is_founding():
             raise errors.RecoveryUnfinished(
-                "you cannot use `--stand-by --for NAME` here, because this host has already begun to create the new cluster",
+                "cannot use `--stand-by --for NAME` because this host has already started creating the new cluster",
                 where=str(self._tools.host.path(journals.DIRECTORY)),
                 next_step=advice(
-                    "finish the recovery with `backstay recover --resume`, or undo it with `backstay recover --rollback`"
+                    "finish the recovery with `backstay recover --resume`, or roll it back with `backstay recover --rollback`"
                 ),
             )
 
@@ -284,9 +284,9 @@ class Recovery:
             journal = self._newest()
             if journal is None or journal.state in (State.FINISHED, State.ROLLED_BACK):
                 raise errors.RecoveryAbsent(
-                    "this host has no interrupted recovery that could be resumed",
+                    "there is no interrupted recovery to resume on this host",
                     where=str(directory),
-                    why=f"the recovery {journal.plan.id} is finished" if journal is not None else "",
+                    why=f"recovery {journal.plan.id} has already finished" if journal is not None else "",
                 )
             _refuse_unresumable(journal)
             if journal.state is State.STANDING_BY:
@@ -363,7 +363,7 @@ class Recovery:
         try:
             Members(self._tools.host, clock=self._tools.clock).of_component(etcd).stop()
         except errors.DirectoryInUse as problem:
-            problem.next_step += "; then run the same command again"
+            problem.next_step += "; then rerun the command"
             raise
 
     def require_undoable(self, journal: RecoveryJournal) -> None:
@@ -491,11 +491,11 @@ class Recovery:
             raise errors.RecoveryAbsent(
                 "there is no interrupted recovery to resume",
                 where=str(standby.path),
-                why="this host is stopped only because somebody ran `backstay recover --stand-by` here",
+                why="this host is stopped only because `backstay recover --stand-by` was run on it",
                 next_step=advice(
-                    "to let this host join the recovered cluster, run `sudo backstay recover --join URL --founder ID` here; "
-                    "the report of the first recovered host ends with this command. To start this host with its old data "
-                    "instead, run `sudo backstay recover --rollback`"
+                    "to join this host to the recovered cluster, run `sudo backstay recover --join URL --founder ID` "
+                    "here; the exact command is at the end of the report on the first recovered host. To restart "
+                    "this host with its old data instead, run `sudo backstay recover --rollback`"
                 ),
             )
         _refuse_unresumable(earlier)
@@ -525,14 +525,14 @@ class Recovery:
                 raise ambiguous_rollback(target.plan, has_ended=target.state is State.FINISHED)
         where = str(self._tools.host.path(journals.DIRECTORY))
         if target is None or target.state is State.ROLLED_BACK:
-            raise errors.RecoveryAbsent("this host has no recovery that could be undone", where=where)
+            raise errors.RecoveryAbsent("there is no recovery to roll back on this host", where=where)
         if before and target.plan.id != before:
             command = suggest(OWN, "backstay recover --rollback --before {}", target.plan.id)
             raise errors.RecoveryAbsent(
-                f"cannot undo the recovery {before}",
+                f"cannot roll back recovery {before}",
                 where=where,
-                why=f"only the recovery {target.plan.id} can be undone",
-                next_step=f"to undo that recovery, run `{command}`",
+                why=f"only recovery {target.plan.id} can be rolled back",
+                next_step=f"to roll back that recovery, run `{command}`",
             )
         return target, standby
 
@@ -595,14 +595,14 @@ def _refuse_unresumable(journal: RecoveryJournal) -> None:
     """Raise `RecoveryUnfinished` if a join has failed for good, or if a rollback has begun to put the old data back."""
     if journal.final_failure and journal.state is State.RUNNING:
         raise errors.RecoveryUnfinished(
-            f"the join {journal.plan.id} has failed, and cannot be resumed",
+            f"join {journal.plan.id} failed and cannot be resumed",
             where=str(journal.path),
             why=journal.final_failure,
             next_step=resume_advice(journal),
         )
     if journal.state in IN_ROLLBACK:
         raise errors.RecoveryUnfinished(
-            f"the rollback of the recovery {journal.plan.id} has begun, but is not finished",
+            f"the rollback of recovery {journal.plan.id} was started but has not finished",
             where=str(journal.path),
             next_step=resume_advice(journal),
         )
@@ -612,7 +612,7 @@ def _refuse_overtaken(plan: HostPlan, newest: RecoveryJournal | None) -> None:
     """Raise `RecoveryOvertaken` if another recovery has begun since the plan was made: two people may plan at once."""
     if newest is not None and (newest.visible_since >= datetime.fromisoformat(plan.began) or newest.plan.id >= plan.id):
         raise errors.RecoveryOvertaken(
-            f"another recovery of this host has begun in the meantime: {newest.plan.id}", where=str(newest.path)
+            f"another recovery has since been started on this host: {newest.plan.id}", where=str(newest.path)
         )
 
 
@@ -624,7 +624,7 @@ def _refuse_without_old_data(journal: RecoveryJournal) -> None:
     missing = [path for path in exchanged["kept"] if not file_status.exists(Path(path))]
     if missing:
         raise errors.SourceNotFound(
-            f"cannot undo the recovery {journal.plan.id}, because somebody has deleted the old data",
+            f"cannot roll back recovery {journal.plan.id} because the old data has been deleted",
             where=", ".join(missing),
-            next_step=advice("to return to older data, recover from a backup: `sudo backstay recover --from FILE`"),
+            next_step=advice("to restore older data, recover from a backup: `sudo backstay recover --from FILE`"),
         )

@@ -53,13 +53,13 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock, expected: Collection[s
             members = after_election(client.cluster.members, clock).members
     except WITHOUT_LEADER as problem:
         raise errors.LeaveRefused(
-            "the cluster has no majority, so it cannot remove a member",
+            "the cluster has no quorum, so it cannot remove a member",
             where=facts.etcd.endpoint,
             why=problem.what,
-            next_step="start the stopped members. If they are lost for good, create a new cluster from the data of this host. "
-            "First stop the control plane here: "
-            f"`{suggest(OWN, 'sudo backstay recover --stand-by --for {}', facts.cluster_name)}`. Then recover here, with one "
-            "--gone for each lost member: "
+            next_step="start the stopped members. If they are permanently lost, create a new cluster from this "
+            "host's data. First stop the control plane here: "
+            f"`{suggest(OWN, 'sudo backstay recover --stand-by --for {}', facts.cluster_name)}`. Then run the "
+            "recovery here, with one --gone for each lost member: "
             f"`{suggest(OWN, 'sudo backstay recover --from {} --gone {}', facts.data_directory, name)}`",
         ) from problem
     leaving = next((member for member in members if name in (member.name, hex_id(member.member_id))), None)
@@ -69,26 +69,26 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock, expected: Collection[s
         return LeavePlan(member="", name=name, is_here=False, endpoints=(), remaining=remaining, notices=(notice,))
     if leaving is None:
         known = ", ".join(member.name or hex_id(member.member_id) for member in members)
-        raise errors.Usage(f"the cluster has no member `{name}`", where="--leave", why=f"its members are {known}")
+        raise errors.Usage(f"the cluster has no member named `{name}`", where="--leave", why=f"its members are {known}")
     others = [member for member in members if member is not leaving]
     located = locate_members(others, with_short_deadline([facts.etcd.endpoint], credentials), clock)
     serving = {member: str(health.endpoint) for member, health in located.items() if health.problem is None}
     voters = [member for member in others if not member.is_learner]
     if not voters:
         raise errors.LeaveRefused(
-            f"cannot remove {name}, the last member",
+            f"cannot remove {name} because it is the last member",
             where=facts.etcd.endpoint,
             why="a cluster needs at least one member",
             next_step=advice(
-                "let another host join the cluster first: run `sudo backstay recover --join URL` on that host"
+                "first add another host to the cluster by running `sudo backstay recover --join URL` on that host"
             ),
         )
     silent = [voter.name or hex_id(voter.member_id) for voter in voters if voter.member_id not in serving]
     if 2 * len(silent) >= len(voters):
         raise errors.LeaveRefused(
-            f"cannot remove {name}: the healthy members would not be a majority",
+            f"cannot remove {name}: the remaining healthy members would not have quorum",
             where=facts.etcd.endpoint,
-            why=f"{', '.join(silent)} {'does' if len(silent) == 1 else 'do'} not answer",
+            why=f"{', '.join(silent)} {'is' if len(silent) == 1 else 'are'} not responding",
         )
     return LeavePlan(
         member=hex_id(leaving.member_id),
@@ -117,10 +117,10 @@ def remove(member: str, name: str, endpoints: tuple[str, ...], credentials: Cred
 
 def _notices(leaving: Member, voters: int) -> list[str]:
     delete = suggest(ROUTINE, "kubectl delete node {}", leaving.name or Command("NAME"))
-    notices = [f"when the member has left the cluster, delete its Kubernetes node too: {delete}"]
+    notices = [f"after the member has been removed, also delete its Kubernetes Node: {delete}"]
     if voters == 1:
-        notices.append("only one member remains, and if its disk fails, all data is lost: let another host join soon")
+        notices.append("only one member remains, so a disk failure would lose all data: add another member soon")
     elif voters % 2 == 0 and not leaving.is_learner:
         fewer = "no" if voters == 2 else str((voters - 1) // 2)
-        notices.append(f"{voters} members remain, which tolerate {fewer} failure: let another host join soon")
+        notices.append(f"{voters} members remain, so the cluster tolerates {fewer} failure: add another member soon")
     return notices

@@ -39,16 +39,14 @@ from backstay.text.plural import counted
 from backstay.text.values import hex_id, span_text
 
 AS_IT_IS = (
-    "to start this host again with its present data, run `backstay recover --resume`. To return to the old data on all hosts, "
-    "first run `backstay recover --stand-by` on the other hosts too. Then run `backstay recover --rollback --before ID` on every "
-    "host, with the ID that --stand-by printed there"
+    "to restart this host with its current data, run `backstay recover --resume`. To roll back all hosts to the old "
+    "data, first run `backstay recover --stand-by` on the other hosts too, then run `backstay recover --rollback "
+    "--before ID` on every host, using the ID that --stand-by printed on that host"
 )
 """The next step for a host that stands by and must not go back alone."""
-TO_ITS_END = "finish the recovery: `backstay recover --resume`; the old data of this host is kept"
+TO_ITS_END = "finish the recovery with `backstay recover --resume`; this host's old data is kept"
 """The next step for a host that has not finished its recovery and must not go back alone."""
-JOIN_IT = (
-    "run `backstay recover --stand-by` here. Then join that cluster, with the command that its recovery has printed"
-)
+JOIN_IT = "run `backstay recover --stand-by` here, then join that cluster using the command from its recovery report"
 """The next step for a host that was about to create the cluster, when another host has done so."""
 SPAN_WITHOUT_NAME = timedelta(days=1)
 
@@ -86,7 +84,7 @@ class RollbackLoss:
 
     def __str__(self) -> str:
         if self.writes == 0:
-            return "no write"
+            return "no writes"
         writes = "an unknown number of writes" if self.writes is None else counted(self.writes, "write")
         return f"{writes} in the {span_text(timedelta(seconds=max(1, self.seconds)))} since that recovery"
 
@@ -173,12 +171,13 @@ def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
     is_named = any(loss.member == typed for loss in losses)
     if not losses or found & {OldData.PRESENT, OldData.NEW_INSTALLATION} or (OldData.EMPTY in found and is_named):
         return
-    anyway = f". To lose all keys anyway, add {fragment('--cluster-name {}', losses[0].member)}"
+    anyway = f". To roll back anyway and lose all keys, add {fragment('--cluster-name {}', losses[0].member)}"
     raise errors.RollbackRefused(
-        "nothing was changed, because there is no old data to return to",
+        "nothing was changed because there is no old data to roll back to",
         where=losses[0].id,
-        why="the data directory had no keys before this recovery, so a rollback would leave etcd empty",
-        next_step="to get other data, recover again with --from or --at" + (anyway if OldData.EMPTY in found else ""),
+        why="the data directory contained no keys before this recovery, so a rollback would leave etcd empty",
+        next_step="to restore different data, run a new recovery with --from or --at"
+        + (anyway if OldData.EMPTY in found else ""),
     )
 
 
@@ -192,10 +191,10 @@ def refuse_unnamed(losses: Sequence[RollbackLoss], typed: str) -> None:
     if any(loss.needs_name for loss in losses) and all(not typed or loss.member != typed for loss in losses):
         loss = greatest_loss(losses)
         raise errors.RollbackRefused(
-            f"nothing was changed, because the recovery of {loss.began[:10]} has been in use for more than a day",
+            f"nothing was changed because the data recovered on {loss.began[:10]} has been in use for more than a day",
             where=loss.id,
-            why=f"a rollback would give up {loss}",
-            next_step=f"to return to the older data anyway, add {fragment('--cluster-name {}', loss.member)}",
+            why=f"a rollback would discard {loss}",
+            next_step=f"to roll back anyway, add {fragment('--cluster-name {}', loss.member)}",
         )
 
 
@@ -203,19 +202,19 @@ def refuse_going_back_alone(plan: HostPlan, credentials: Credentials, clock: Clo
     """Raise `RollbackRefused` while another host serves a cluster that does not list this host's old member."""
     if isinstance(plan, StandByPlan) and plan.leaving:
         raise errors.RollbackRefused(
-            f"`{plan.cluster_name}` was removed from its cluster for good, so etcd cannot start here with the old data",
+            f"`{plan.cluster_name}` was permanently removed from its cluster, so etcd cannot start here with the old data",
             where=plan.endpoints[0],
-            next_step="let this host join the cluster as a new member: "
+            next_step="join this host to the cluster as a new member: "
             f"`{suggest(OWN, 'sudo backstay recover --join {}', plan.endpoints[0])}`",
         )
     for url in dict.fromkeys([*_other_hosts(plan), *_joined_hosts(plan)]):
         listed = _members_at(url, credentials, clock)
         if listed is not None and not _belongs(plan, listed):
             raise errors.RollbackRefused(
-                f"cannot roll back the member `{plan.cluster_name}` while the recovered cluster runs on another host",
+                f"cannot roll back member `{plan.cluster_name}` while the recovered cluster is running on another host",
                 where=url,
-                why="after a rollback, this host would not belong to that cluster, whose members have the ids "
-                f"{', '.join(sorted(listed))}",
+                why="after a rollback, this host would no longer belong to that cluster (member IDs: "
+                f"{', '.join(sorted(listed))})",
                 next_step=next_step,
             )
 
@@ -225,14 +224,14 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
 
     `plan` is the earlier recovery of this host. It has ended (`has_ended`) and made the host a member, or it is unfinished.
     """
-    now = "start this host again with its present data" if has_ended else "finish that recovery"
+    now = "restart this host with its current data" if has_ended else "finish that recovery"
     return errors.RollbackRefused(
-        f"`{plan.cluster_name}` has been through the recovery {plan.id}, so you must say whether you want to undo that recovery",
+        f"`{plan.cluster_name}` took part in recovery {plan.id}, so you must specify whether to roll back that recovery",
         where=str(plan.data_directory),
-        why="undoing it brings back the data from before the recovery, and loses all later writes",
+        why="rolling it back restores the data from before the recovery and discards all later writes",
         next_step=advice(
-            "to {}, run `backstay recover --resume`; to return to the older data, run "
-            "`{}` here, and roll back all other hosts too",
+            "to {}, run `backstay recover --resume`; to restore the older data, run `{}` here and roll back all "
+            "other hosts too",
             now,
             suggest(OWN, "backstay recover --rollback --before {}", plan.id),
         ),
@@ -253,8 +252,8 @@ def what_remains(plan: HostPlan) -> tuple[str, ...]:
         return ()
     join = suggest(OWN, "sudo backstay recover --join {}", next(iter(_other_hosts(plan)), Command("URL")))
     return (
-        f"{plan.cluster_name} had no data before the recovery, so its etcd cannot start yet: when the other hosts have gone back "
-        f"too, type `{join}` here",
+        f"{plan.cluster_name} had no data before the recovery, so etcd cannot start on it yet: after the other hosts "
+        f"have been rolled back, run `{join}` here",
     )
 
 

@@ -64,14 +64,14 @@ def plan_old_keys(
             check = partial(check_store, store)
             plans = {keys: plan_keys(keys, check, chain(texts, _readable(saved))) for keys in set(hosts.values())}
     except BackstayError as problem:
-        _log.info("the keys of the old data are unknown: %s", problem)
+        _log.info("cannot determine the encryption keys of the old data: %s", problem)
         return None
     return {name: plans[keys] for name, keys in hosts.items()}
 
 
 def unchecked(host: HostKeys) -> KeyPlan:
     """The plan if no old data could be read."""
-    notice = f"the old data is missing or damaged, so it is unknown whether {host.path} decrypts it"
+    notice = f"the old data is missing or corrupt, so backstay cannot check whether {host.path} decrypts it"
     return KeyPlan(notices=(notice,) if host.path else ())
 
 
@@ -80,4 +80,4 @@ def _readable(saved: Callable[[], Iterable[str]]) -> Iterable[str]:
     try:
         yield from saved()
     except BackstayError as problem:
-        _log.info("the backups give no more keys: %s", problem)
+        _log.info("no further encryption keys were found in the backups: %s", problem)

@@ -103,7 +103,7 @@ def plan_stand_by(
                 title=stop_title(facts, host["aside"]),
                 seconds=30.0,
             ),
-            PlannedStep(name="look", title="examine the data of this host", seconds=2.0),
+            PlannedStep(name="look", title="inspect the etcd data on this host", seconds=2.0),
         ),
         notices=leaving.notices if leaving is not None else (_rollback_notice(recovered, founder),),
         founder=founder,
@@ -135,26 +135,28 @@ def stop_order_warning(facts: HostFacts, clock: Clock) -> str:
     if serves_reads(with_short_deadline([etcd.endpoint], etcd.credentials), clock=clock):
         return ""
     return (
-        "this may be the last running member with data. Members that have lost their data can create an empty cluster as soon as "
-        "it stops, so stop those first. With --hosts, backstay keeps that order by itself"
+        "this may be the last running member that has data. Stop the members that have lost their data first, "
+        "because they can form an empty cluster as soon as this one stops. With --hosts, backstay stops them in the "
+        "correct order"
     )
 
 
 def _rollback_notice(recovered: str, founder: str) -> str:
     if founder:
         return advice(
-            "the control plane of this host stays stopped until {} has created the new cluster and this host joins it; if "
-            "{} cannot do that, `backstay recover --rollback` shows how to start this host again",
+            "the control plane on this host will remain stopped until {} has created the new cluster and this host "
+            "has joined it; if {} cannot create it, run `backstay recover --rollback` for instructions on restarting "
+            "this host",
             founder,
             founder,
         )
-    stands = "the control plane of this host stays stopped until this host creates or joins a cluster"
+    stands = "the control plane on this host will remain stopped until this host creates or joins a cluster"
     if not recovered:
-        return advice("{}; to start it again with its old data, run `backstay recover --rollback`", stands)
+        return advice("{}; to restart it with its old data, run `backstay recover --rollback`", stands)
     back = suggest(OWN, "backstay recover --rollback --before {}", recovered)
     return advice(
-        "{}; to start it again with its present data, run `backstay recover --resume`, and with the data from before the "
-        "recovery, `{}`",
+        "{}; to restart it with its current data, run `backstay recover --resume`; to restart it with the data from "
+        "before the recovery, run `{}`",
         stands,
         back,
     )
@@ -185,7 +187,9 @@ def refuse_unknown_founder(founder: str, facts: HostFacts, remembered: Iterable[
     names.add(facts.cluster_name)
     if len(names) > 1 and founder not in (*names, *map(name_of, remembered)):
         raise errors.Usage(
-            f"the cluster has no member `{founder}`", where="--for", why=f"its members are {', '.join(sorted(names))}"
+            f"the cluster has no member named `{founder}`",
+            where="--for",
+            why=f"its members are {', '.join(sorted(names))}",
         )
 
 

@@ -27,12 +27,10 @@ def resume_advice(journal: RecoveryJournal) -> str:
     if journal.state in IN_ROLLBACK:
         return advice("finish the rollback with `backstay recover --rollback`")
     if journal.final_failure:
-        return advice("end this join with `backstay recover --stand-by`")
+        return advice("cancel this join with `backstay recover --stand-by`")
     if not journal.can_roll_back:
         return advice("continue with `backstay recover --resume`")
-    return advice(
-        "continue with `backstay recover --resume`, or restore the old state with `backstay recover --rollback`"
-    )
+    return advice("continue with `backstay recover --resume`, or roll back with `backstay recover --rollback`")
 
 
 def add_last_error(problem: errors.BackstayError, logged: str) -> None:
@@ -56,24 +54,24 @@ def record_failure(
         )
         if is_start and (logged := last_error(host, journal.plan.data_directory, began)):
             add_last_error(problem, logged)
-            problem.next_step = advice("correct that error; `sudo backstay doctor` may know its reason")
+            problem.next_step = advice("fix this error; `sudo backstay doctor` may be able to identify the cause")
         _add_failure(journal, step, problem)
         if has_driver:
             raise
         if isinstance(problem, errors.MembersRunning):  # resuming may be wrong, and its remedy says when it is not
-            problem.next_step += advice("; `backstay recover --rollback` restores the old state")
+            problem.next_step += advice("; to roll back, run `backstay recover --rollback`")
         elif not isinstance(problem, (*_NEED_ROLLBACK, *_FINAL)):
             problem.next_step += f"; then {resume_advice(journal)}"
         raise
     except OSError as problem:
         _add_failure(journal, step, problem)
         error = target_error(problem, journal.plan.data_directory)
-        error.what += f" in the step `{step}` of the recovery"
+        error.what += f" during recovery step `{step}`"
         error.next_step = error.next_step if has_driver else resume_advice(journal)
         raise error from problem
     except KeyboardInterrupt as problem:
         raise errors.Interrupted(
-            f"the recovery was interrupted in the step `{step}`", next_step=resume_advice(journal)
+            f"the recovery was interrupted during step `{step}`", next_step=resume_advice(journal)
         ) from problem
 
 

@@ -99,14 +99,13 @@ def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], n
     answer = suggest(OWN, "sudo backstay recover --stand-by --for {}", voter.name)
     typed = fragment("--stand-by --for {}", founder)
     raise errors.HostBound(
-        f"this host has to wait for {founder}: you decided that {founder} creates the new cluster, and that cluster may already "
-        "exist",
+        f"this host must wait for {founder}, which was designated to create the new cluster and may already have done so",
         where=voter.name,
         why=f"`{typed}` was run on this host at {datetime.fromtimestamp(voter.voted_at, UTC):%H:%M} UTC",
-        next_step=f"choose one of three ways. (1) Finish the recovery on {founder}; its report ends with the command to run "
-        f"here. (2) If {founder} has not created the cluster yet, let {founder} wait for this host instead. Run `{answer}` on "
-        f"{founder}, and copy the text `--seen '...'` from the output. Then repeat the refused command here, with that text "
-        f"appended. (3) If {founder} is lost for good, repeat the refused command with `{fragment('--gone {}', founder)}`",
+        next_step=f"choose one of three options. (1) Finish the recovery on {founder}; its report ends with the "
+        f"command to run here. (2) If {founder} has not created the cluster yet, make it wait for this host instead: "
+        f"run `{answer}` on {founder}, then rerun your command here with the `--seen '...'` option from its output. "
+        f"(3) If {founder} is permanently lost, rerun your command with `{fragment('--gone {}', founder)}`",
     )
 
 
@@ -116,10 +115,10 @@ def seconds_of(identifier: str) -> int:
         return int(datetime.strptime(identifier, ID_FORMAT).replace(tzinfo=UTC).timestamp())
     except ValueError as problem:
         raise errors.Usage(
-            f"the line from another host contains `at={identifier}`, which is not a valid time",
+            f"the --seen line contains `at={identifier}`, which is not a valid timestamp",
             where="--seen",
             why=str(problem),
-            next_step="paste the whole line that `backstay recover --stand-by` printed, in quotes",
+            next_step="paste the entire line printed by `backstay recover --stand-by`, in quotes",
         ) from problem
 
 

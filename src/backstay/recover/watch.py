@@ -26,7 +26,7 @@ def describe_progress(journal: RecoveryJournal) -> str:
     for number, step in enumerate(steps, start=1):
         if journal.result(step.name) is None:
             return f"step {number} of {len(steps)}: {step.title}"
-    return "all steps are done"
+    return "all steps are complete"
 
 
 def watch_recovery(host: Host, disk: Disk, clock: Clock, reporter: Reporter) -> RecoveryJournal | None:
@@ -37,7 +37,7 @@ def watch_recovery(host: Host, disk: Disk, clock: Clock, reporter: Reporter) -> 
         if journal is None:
             break
         if watched is None:
-            reporter.note(f"the recovery {journal.plan.id} is running already; this command only shows its progress")
+            reporter.note(f"recovery {journal.plan.id} is already running; this command only shows its progress")
         if watched is None or describe_progress(watched) != describe_progress(journal):
             reporter.note(describe_progress(journal))
         watched = journal

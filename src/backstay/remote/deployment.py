@@ -180,7 +180,7 @@ def start_backups(session: Session, setup: Setup, plan: HostPlan) -> Started:
             replaced += running
         elif plan.files:  # a service reads its credentials only when it starts
             replaced += [unit for unit in running if unit.endswith(".service")]
-        session.watch().begin("starting the backups", None)
+        session.watch().begin("starting backups", None)
         RunJournal(local.state, local.cluster.name, session.disk).request()
         first = start(f"{deployment_name(local.cluster.name)}.service", enabled, manager, replaced)
     return Started(output=first.printed, has_warnings=first.has_warnings)
@@ -226,12 +226,13 @@ def _warnings(local: Installation) -> list[str]:
     warnings = []
     if local.keeps_own_file:
         warnings.append(
-            f"{SYSTEM_CONFIGURATION} stays as it is, because this host has other certificates, or further clusters"
+            f"{SYSTEM_CONFIGURATION} was left unchanged because this host uses different certificates or has "
+            "additional clusters"
         )
     if ignored := local.credentials.ignored:
         warnings.append(
-            f"this shell has variables that are missing from {local.variables_file.path}: {', '.join(ignored)}. If the backups "
-            "need them, add them to the file"
+            f"these environment variables are set in this shell but missing from {local.variables_file.path}: "
+            f"{', '.join(ignored)}. If the backups need them, add them to the file"
         )
     return warnings
 
@@ -239,5 +240,5 @@ def _warnings(local: Installation) -> list[str]:
 def _systemd(root: Path) -> systemd.Systemd:
     manager = systemd.running_systemd() if root == Path("/") else None
     if manager is None:
-        raise errors.HostRefused("systemd does not run on this host", next_step="leave this host out of --hosts")
+        raise errors.HostRefused("systemd is not running on this host", next_step="remove this host from --hosts")
     return manager

@@ -292,10 +292,12 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
             finish: str = fragment("{}{}", recover, option)
             if unfinished is None:  # somebody has begun it on that host
                 finish = next(row.next_command_by_ssh for row in rows if row.host == begun[0].host)
-            return answer(cause=recovery_open.cause, sentence="A recovery is not finished", next_command=finish)
+            return answer(cause=recovery_open.cause, sentence="A recovery has not finished", next_command=finish)
         case verdicts.Choose(Conflict.CLUSTERS, members=serving):
             hosts = " and ".join(cluster[0].host for cluster in serving_clusters(serving))
-            return answer(cause=two_clusters.cause, sentence=f"{hosts} serve different clusters", next_command=recover)
+            return answer(
+                cause=two_clusters.cause, sentence=f"{hosts} belong to different clusters", next_command=recover
+            )
         case _ if lossy := _behind_lossy_link(rows):
             return answer(
                 cause=lossy.cause,
@@ -434,7 +436,7 @@ def _by_rows(
     answer = partial(answer, cause=first.cause, sentence=sentence, fault=first.fault)
     if first.cause == "host-unreachable":
         decision = (
-            f"boot each host that does not answer. If it is lost for good, run `{recover}{options('--gone', alike)}`"
+            f"start the unreachable hosts. If a host is permanently lost, run `{recover}{options('--gone', alike)}`"
         )
         return answer(decision=decision, next_command=on_host(first.host, suggest(OWN, "sudo backstay version")))
     if first.cause == pki_not_restored.cause:
@@ -454,7 +456,10 @@ def _by_rows(
     if (
         isinstance(verdict, verdicts.Reconnect) and first.cause in _OF_THE_NETWORK
     ):  # its own advice is to start the others
-        task = f"{OPEN_THE_PORTS}. If they are open, the log of etcd on {first.host} shows why a connection fails"
+        task = (
+            f"{OPEN_THE_PORTS}. If they are already open, check the etcd log on {first.host} for the cause of the "
+            "connection failure"
+        )
         look = (
             first.next_command_by_ssh
             if "--statefulset" in hosts_option.option_names
@@ -464,7 +469,7 @@ def _by_rows(
     absent = sorted(set(first.members) - {row.member for row in rows})
     if first.cause == quorum.unreachable.cause and absent and "--hosts" in hosts_option.option_names:
         decision = (
-            f"add the host of {listed(absent)} to --hosts. If it is lost for good, run "
+            f"add the host that runs {listed(absent)} to --hosts. If it is permanently lost, run "
             f"`{recover}{options('--gone', absent)}`"
         )
         return answer(decision=decision, next_command=first.next_command_by_ssh)

@@ -63,8 +63,8 @@ class Hosts:
         if skew <= MAX_CLOCK_SKEW:
             return None
         return errors.HostsDiffer(
-            f"the clock of {ordered[-1].name} is {span_text(skew)} ahead of the clock of {ordered[0].name}",
-            next_step="correct the wrong clock, then run the same command again",
+            f"the clock on {ordered[-1].name} is {span_text(skew)} ahead of the clock on {ordered[0].name}",
+            next_step="synchronise the clocks, then rerun the command",
         )
 
 
@@ -73,8 +73,8 @@ def parse_names(text: str) -> tuple[str, ...]:
     names = tuple(name.strip() for name in text.split(","))
     if not all(names) or len(set(names)) < len(names):
         raise errors.Usage(
-            "--hosts has an empty name" if not all(names) else "--hosts names a host twice",
-            next_step="write each host once, as ssh takes it: --hosts cp1,cp2,admin@cp3",
+            "--hosts contains an empty host name" if not all(names) else "--hosts lists the same host twice",
+            next_step="list each host once, in the form that ssh accepts: --hosts cp1,cp2,admin@cp3",
         )
     return names
 

@@ -41,7 +41,7 @@ def lock_host(session: Session, administrator: str) -> None:
         raise other_administrator(session.host) from None
     announce(session, administrator)
     if is_locked(directory / _SESSION):
-        session.watch().begin("waiting until the step of the interrupted command has ended", None)
+        session.watch().begin("waiting for the interrupted command to finish its current step", None)
     fcntl.flock(_open(directory / _SESSION, session.until_exit), fcntl.LOCK_EX)
 
 

@@ -64,7 +64,7 @@ def repair_hosts(hosts: Hosts, planned: Sequence[HostRepair], request: RepairReq
     done: list[HostRepair] = []
     for repair in planned:
         if failed := next((other.host for other in done if other.state and other.state.is_undo), ""):
-            done.append(replace(repair, proof=f"the repair of {failed} has failed"))
+            done.append(replace(repair, proof=f"the repair of {failed} failed"))
         else:
             done.append(hosts[repair.host].call(make_repair, repair, request))
     return done

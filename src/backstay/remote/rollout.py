@@ -131,9 +131,9 @@ class Rollout:
         found = self._ask_hosts(setup)
         if len({plan.cluster_id for plan in found.values()}) > 1:
             raise errors.HostsDiffer(
-                "these hosts would back up different etcd clusters under one name",
-                why=", ".join(f"{name} has the cluster {plan.cluster_id:x}" for name, plan in found.items()),
-                next_step="specify only the hosts of one cluster; a replaced host must first join it",
+                "these hosts would back up different etcd clusters under the same name",
+                why=", ".join(f"{name} belongs to cluster {plan.cluster_id:x}" for name, plan in found.items()),
+                next_step="specify hosts from one cluster only; a replacement host must join the cluster first",
             )
         names = dict.fromkeys(name for plan in found.values() for name in plan.repositories)
         facts = {

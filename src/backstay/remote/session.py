@@ -78,7 +78,7 @@ class Session:
         if (line := self.lines.get()) is None:
             self.lines.put(None)
         if line is None or not json.loads(line).get("done"):
-            raise errors.Interrupted(f"the administrator's machine has not carried out the request `{text}`")
+            raise errors.Interrupted(f"the machine that started this command did not complete the request `{text}`")
 
     def send(self, **message: object) -> None:
         """Write one line. A lost connection must not interrupt the work."""

@@ -131,7 +131,7 @@ class RemoteHost(Closing):
                 case {"warning": warning}:
                     self._caller.warn(f"{self.name}: {warning}")
         self._messages.put(None)
-        raise self._unreachable(f"the connection to {self.name} has ended")
+        raise self._unreachable(f"the connection to {self.name} was closed")
 
     def link(self, other: RemoteHost) -> None:
         """From now on, pass the streams of a `Tunnel` between these two hosts."""
@@ -152,7 +152,7 @@ class RemoteHost(Closing):
 
     def _carry_out(self, request: str) -> None:
         """Only the session in a pod makes requests."""
-        raise errors.HostRefused(f"{self.name} has made an unknown request")
+        raise errors.HostRefused(f"received an unknown request from {self.name}")
 
     def _log_in(self) -> dict[str, Any]:
         failures = 0
@@ -173,8 +173,8 @@ class RemoteHost(Closing):
         password = self._caller.password(self.name, failures)
         if password is None:
             raise errors.HostRefused(
-                f"{self.name}: sudo asks for a password",
-                next_step="run the command in a terminal, or log in as a user who needs no password: --hosts USER@HOST",
+                f"{self.name}: sudo requires a password",
+                next_step="run the command interactively, or log in as a user with passwordless sudo: --hosts USER@HOST",
             )
         self._write(password)
 
@@ -244,6 +244,6 @@ class RemoteHost(Closing):
 
     def _other_version(self, found: str) -> errors.BackstayError:
         return errors.HostsDiffer(
-            f"{self.name} has {found}, but this machine has backstay {backstay.__version__}",
-            next_step="install the same release on all machines, or run the command on one of the hosts",
+            f"{self.name} runs {found}, but this machine runs backstay {backstay.__version__}",
+            next_step="install the same version on all machines, or run the command on one of the hosts",
         )

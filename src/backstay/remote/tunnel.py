@@ -49,9 +49,9 @@ class Tunnel:
             )
         except OSError as problem:
             raise errors.HostRefused(
-                f"cannot listen at {at.address}, from where this join reaches {host}",
+                f"cannot listen on {at.address}, which this join uses as a tunnel to {host}",
                 why=str(problem.strerror),
-                next_step="run the same command again when that port is free",
+                next_step="rerun the command when that port is free",
             ) from problem
         with server:
             _start(self._accept, server, host)

@@ -182,7 +182,7 @@ class ReadBack(Closing):
             raise errors.PointUnproven(
                 f"the data in `{self._where}` differs from what backstay wrote there",
                 where=self._where,
-                next_step="check the disk and the memory of this machine, and restore on another machine",
+                next_step="check this machine's disk and memory, and restore on another machine",
             )
         return whole
 
@@ -272,7 +272,7 @@ def _buckets(entries: Iterable[BucketElement], records: Iterable[Element]) -> It
     is_missing = True
     for name, group in groupby(entries, key=itemgetter(0)):
         if name == schema.KEY:
-            raise FormatError("bucket `key` is among the other buckets", offset=0)
+            raise FormatError("bucket `key` is unexpectedly listed among the other buckets", offset=0)
         if is_missing and name > schema.KEY:
             is_missing = False
             yield schema.KEY, records

@@ -53,7 +53,7 @@ def check_schema(inspection: Inspection) -> Iterator[Finding]:
         count = len(inspection.root_strays)
         yield ROOT_STRAY.at(
             "root bucket",
-            f"entries that are not buckets: {count}; key of the first, in hex: {inspection.root_strays[0][:24].hex()}",
+            f"non-bucket entries: {count}; first key (hex): {inspection.root_strays[0][:24].hex()}",
         )
     for name in schema.BUCKETS:
         if name not in inspection.buckets:
@@ -62,11 +62,11 @@ def check_schema(inspection: Inspection) -> Iterator[Finding]:
     unknown = [name for name in inspection.buckets if name not in schema.BUCKETS] + list(inspection.nested_buckets)
     for name in unknown[:_MAX_LISTED]:
         yield BUCKET_UNKNOWN.at(
-            f"bucket {_text(name)}", f"no release of etcd uses this bucket; entries: {inspection.buckets.get(name, 0)}"
+            f"bucket {_text(name)}", f"no etcd version uses this bucket; entries: {inspection.buckets.get(name, 0)}"
         )
     if len(unknown) > _MAX_LISTED:
         yield BUCKET_UNKNOWN.at(
-            "root bucket", f"more buckets that no release of etcd uses: {len(unknown) - _MAX_LISTED}"
+            "root bucket", f"additional buckets that no etcd version uses: {len(unknown) - _MAX_LISTED}"
         )
 
 
@@ -75,11 +75,11 @@ def check_compaction(inspection: Inspection) -> Iterator[Finding]:
     scheduled, finished = inspection.contents.scheduled_compact, inspection.contents.finished_compact
     if finished is not None and finished > (scheduled or 0):
         yield COMPACTION_MARKERS.at(
-            "bucket meta", f"compaction finished at revision {finished}, but scheduled only up to {scheduled or 0}"
+            "bucket meta", f"compaction finished at revision {finished} but was scheduled only up to {scheduled or 0}"
         )
     elif scheduled is not None and scheduled > (finished or 0):
         yield COMPACTION_UNFINISHED.at(
-            "bucket meta", f"compaction scheduled at revision {scheduled}, but finished only up to {finished or 0}"
+            "bucket meta", f"compaction was scheduled at revision {scheduled} but finished only up to {finished or 0}"
         )
     last = inspection.records.last_revision
     if inspection.compact_revision > max(last, 1):
@@ -95,7 +95,8 @@ def check_leases(inspection: Inspection) -> Iterator[Finding]:
     if missing:
         yield LEASE_MISSING.at(
             "bucket lease",
-            "keys have leases that do not exist: " + _listed([f"{lease & (1 << 64) - 1:016x}" for lease in missing]),
+            "keys are attached to leases that do not exist: "
+            + _listed([f"{lease & (1 << 64) - 1:016x}" for lease in missing]),
         )
 
 
@@ -107,7 +108,7 @@ def check_membership(inspection: Inspection) -> Iterator[Finding]:
     if zombies:
         yield MEMBER_ZOMBIE.at(
             "bucket members",
-            "listed as active and as removed: " + _listed([hex_id(member_id) for member_id in zombies]),
+            "listed as both active and removed: " + _listed([hex_id(member_id) for member_id in zombies]),
         )
     state = contents.conf_state
     if state is None:
@@ -116,8 +117,8 @@ def check_membership(inspection: Inspection) -> Iterator[Finding]:
     if named != members.keys():
         yield CONF_STATE_STALE.at(
             "bucket meta, confState",
-            f"raft's list has the members {_listed([hex_id(member_id) for member_id in sorted(named)])}; "
-            f"the bucket `members` has {_listed([hex_id(member) for member in sorted(members)])}",
+            f"the Raft configuration lists members {_listed([hex_id(member_id) for member_id in sorted(named)])}, but "
+            f"the `members` bucket lists {_listed([hex_id(member) for member in sorted(members)])}",
         )
     stale = [hex_id(voter) for voter in state.voters if voter in members and members[voter].is_learner]
     if stale:
@@ -129,7 +130,7 @@ def check_alarms(inspection: Inspection) -> Iterator[Finding]:
     for alarm in inspection.contents.alarms[:_MAX_LISTED]:
         known = alarm.kind in schema.AlarmType.__members__.values()
         name = schema.AlarmType(alarm.kind).name if known else f"number {alarm.kind}"
-        yield ALARM_INSIDE.at("bucket alarm", f"the alarm {name} of member {hex_id(alarm.member_id)} is active")
+        yield ALARM_INSIDE.at("bucket alarm", f"alarm {name} is active on member {hex_id(alarm.member_id)}")
 
 
 def check_applied_index(inspection: Inspection) -> Iterator[Finding]:
@@ -160,7 +161,8 @@ def check_reachability(inspection: Inspection) -> Iterator[Finding]:
         longer = f"; {size_text(beyond)} of data follow the last page" if beyond > 0 else ""
         yield HOT_COPY.at(
             "file",
-            f"no SHA-256 at the end, and damage as in a copy of a running etcd's database: {', '.join(signs)}{longer}",
+            "no trailing SHA-256 checksum, and corruption typical of a database copied while etcd was running: "
+            f"{', '.join(signs)}{longer}",
         )
 
 
@@ -172,14 +174,14 @@ _TORN_CODES = frozenset(
 def check_carried(inspection: Inspection) -> Iterator[Finding]:
     """Report the settings that a restore keeps, and that users often forget."""
     if inspection.contents.auth_enabled:
-        yield AUTH_ENABLED.at("bucket auth", f"authentication is on; users: {inspection.contents.user_count}")
+        yield AUTH_ENABLED.at("bucket auth", f"authentication is enabled; users: {inspection.contents.user_count}")
     if inspection.contents.sealed_with:
         yield VALUES_SEALED.at(
             "bucket meta", f"the values are encrypted with these keys: {', '.join(inspection.contents.sealed_with)}"
         )
     if inspection.contents.salvaged_at == inspection.current_revision:  # otherwise the store has newer writes
         yield SALVAGED.at(
-            "bucket meta", f"salvaged from a damaged file; newest revision: {inspection.contents.salvaged_at}"
+            "bucket meta", f"salvaged from a corrupt file; latest revision: {inspection.contents.salvaged_at}"
         )
     if inspection.contents.downgrade_target:
         yield DOWNGRADE.at(
@@ -194,12 +196,12 @@ def check_release(inspection: Inspection, etcd_version: str = "") -> Iterator[Fi
         first, last = _SUSPICIOUS_RELEASES
         if len(parts) == 3 and first <= parts <= last:
             yield RELEASE_SUSPECT.at(
-                "file", f"etcd {etcd_version} wrote the file; this release can lose writes in a crash"
+                "file", f"the file was written by etcd {etcd_version}, which can lose writes in a crash"
             )
     elif _looks_like_an_early_3_5(inspection.contents):
         yield RELEASE_SUSPECT.at(
             "bucket members",
-            "cluster version 3.5, and members have no client URLs: only the first 3.5 releases write such files",
+            "the cluster version is 3.5 and members have no client URLs, which indicates an early 3.5 release",
         )
 
 

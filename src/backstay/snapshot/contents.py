@@ -130,14 +130,14 @@ def _take_auth(contents: Contents, key: bytes, value: bytes) -> None:
 def _take_user(contents: Contents, key: bytes, value: bytes) -> None:
     name = schema.decode_user(value).name
     if name.encode() != key:
-        raise FormatError(f"the entry has the data of another user, {name[:40]!r}", offset=0)
+        raise FormatError(f"the entry contains data for a different user, {name[:40]!r}", offset=0)
     contents.user_count += 1
 
 
 def _take_role(contents: Contents, key: bytes, value: bytes) -> None:
     name = schema.decode_role(value).name
     if name.encode() != key:
-        raise FormatError(f"the entry has the data of another role, {name[:40]!r}", offset=0)
+        raise FormatError(f"the entry contains data for a different role, {name[:40]!r}", offset=0)
     contents.role_count += 1
 
 
@@ -149,13 +149,13 @@ def _take_lease(contents: Contents, key: bytes, value: bytes) -> None:
 def _take_alarm(contents: Contents, key: bytes, value: bytes) -> None:
     contents.alarms.append(schema.decode_alarm(key))
     if value:
-        raise FormatError(f"an alarm has a value of {len(value)} bytes, but must have none", offset=0)
+        raise FormatError(f"an alarm entry must have an empty value, but this one has {len(value)} bytes", offset=0)
 
 
 def _take_member(contents: Contents, key: bytes, value: bytes) -> None:
     member = membership.decode_member(value)
     if member.id != membership.decode_member_key(key):
-        raise FormatError(f"the entry has the data of another member, {member.id:x}", offset=0)
+        raise FormatError(f"the entry contains data for a different member, {member.id:x}", offset=0)
     contents.members.append(member)
 
 
@@ -203,5 +203,5 @@ def _marker(value: bytes) -> Revision:
 
 def _version(value: bytes) -> str:
     if not _VERSION.match(value):
-        raise FormatError(f"the version {value[:20]!r} is invalid", offset=0)
+        raise FormatError(f"invalid version {value[:20]!r}", offset=0)
     return value.decode()

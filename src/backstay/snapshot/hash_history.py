@@ -114,7 +114,7 @@ class HashHistoryFile:
         try:
             rewrite(LocalDisk(), self._file, json.dumps(to_json(changed)).encode(), mode=0o600)
         except (OSError, BackstayError) as problem:
-            _log.info("the comparison of the members could not be stored: %s", problem)
+            _log.info("could not save the result of the member comparison: %s", problem)
 
 
 def read_differences(state: Path) -> dict[str, float]:

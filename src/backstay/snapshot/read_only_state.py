@@ -65,7 +65,7 @@ def check_revision(store: OpenedStore, at: Revision | None) -> None:
         return
     what, where = f"revision {at} is not in `{shown(store.path)}`", shown(store.path)
     if at > store.revision:
-        raise errors.RevisionFuture(what, where=where, why=f"the newest revision is {store.revision}")
+        raise errors.RevisionFuture(what, where=where, why=f"the latest revision is {store.revision}")
     if at < store.compact_revision:
         raise errors.RevisionCompacted(what, where=where, why=compaction_text(store.compact_revision))
 

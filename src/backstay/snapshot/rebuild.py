@@ -38,7 +38,7 @@ def rebuild(database: Database, feed: HashFeed, progress: Progress | None = None
     for name in database.buckets():
         bucket = database.bucket(name)
         if bucket is None:
-            raise FormatError(f"the database lists the bucket {name!r}, but the bucket cannot be read", offset=0)
+            raise FormatError(f"the database lists bucket {name!r}, but the bucket cannot be read", offset=0)
         reader = _Reader(extend(checksum, name), feed if name == schema.KEY else None, progress, database.page_size)
         # Build one bucket at a time, because a page does not contain the name of its bucket.
         build([(name, Grown(database, bucket))], reader.take, page_size=database.page_size)

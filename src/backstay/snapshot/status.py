@@ -95,6 +95,6 @@ def doubts_about(inspection: Inspection) -> list[Finding]:
     doubts = [finding for finding in inspection.findings if finding.severity is Severity.WARNING]
     if inspection.trailer is Trailer.MISSING:
         doubts.append(
-            TRAILER_MISSING.at("file", f"the file has {inspection.file_size} bytes, but no SHA-256 at its end")
+            TRAILER_MISSING.at("file", f"the file ({inspection.file_size} bytes) has no trailing SHA-256 checksum")
         )
     return doubts

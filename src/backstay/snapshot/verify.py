@@ -86,7 +86,7 @@ def judge(
         checks += _intact(inspection)
         noticed = tuple(opening)
         if noticed or inspection.trailer is Trailer.NOT_DUE:
-            checks.append(Check(Level.INTACT, "log", "checksums and order of its entries", noticed))
+            checks.append(Check(Level.INTACT, "log", "entry checksums and order", noticed))
     if level >= Level.AUTHENTIC:
         checks.append(_authentic(inspection))
     if level >= Level.COHERENT:
@@ -116,18 +116,20 @@ def _intact(inspection: Inspection) -> Iterator[Check]:
 
 def _authentic(inspection: Inspection) -> Check:
     is_possible = inspection.trailer in (Trailer.RIGHT, Trailer.WRONG)
-    looked_at = f"SHA-256 of {size_text(inspection.content_size)}" if is_possible else "there is no SHA-256"
+    looked_at = f"SHA-256 of {size_text(inspection.content_size)}" if is_possible else "no SHA-256 checksum"
     if inspection.trailer is Trailer.NOT_DUE:
-        looked_at = "a data directory has no SHA-256"
+        looked_at = "a data directory has no SHA-256 checksum"
     found: tuple[Finding, ...] = ()
     if inspection.trailer is Trailer.WRONG:
         found = (
             TRAILER_WRONG.at(
-                "file", "the SHA-256 at the end does not match the content", offset=inspection.content_size
+                "file", "the trailing SHA-256 checksum does not match the content", offset=inspection.content_size
             ),
         )
     elif inspection.trailer is Trailer.MISSING:
-        found = (TRAILER_MISSING.at("file", f"the file has {inspection.file_size} bytes, but no SHA-256 at its end"),)
+        found = (
+            TRAILER_MISSING.at("file", f"the file ({inspection.file_size} bytes) has no trailing SHA-256 checksum"),
+        )
     return Check(Level.AUTHENTIC, "trailer", looked_at, found, is_possible)
 
 
@@ -161,7 +163,7 @@ def _coherent(inspection: Inspection, etcd_version: str) -> Iterator[Check]:
     share = f"{inspection.reachable_pages} of {inspection.page_count} pages in use"
     yield check("torn copy", share, consistency.check_reachability)
     yield check("carried along", "authentication, downgrade", consistency.check_carried)
-    release = etcd_version or "traces of the writer"
+    release = etcd_version or "inferred from the file"
     yield check("release", release, lambda inspected: consistency.check_release(inspected, etcd_version))
 
 
@@ -170,12 +172,12 @@ def _rebuilt(store: OpenedStore, inspection: Inspection, progress: Progress) -> 
         return Check(
             Level.REBUILT,
             "rebuild",
-            "skipped, because the log has newer entries than the database",
+            "skipped because the WAL has newer entries than the database",
             (),
             is_possible=False,
         )
     if inspection.hash_kv is None or inspection.root_strays or inspection.nested_buckets:
-        return Check(Level.REBUILT, "rebuild", "skipped, because the content is damaged", (), is_possible=False)
+        return Check(Level.REBUILT, "rebuild", "skipped because the content is corrupt", (), is_possible=False)
     # Survey the source again. The rebuilt records must then have the HashKV of the first pass.
     survey = KeyspaceSurvey(inspection.compact_revision)
     try:
@@ -186,7 +188,7 @@ def _rebuilt(store: OpenedStore, inspection: Inspection, progress: Progress) -> 
         finding = REBUILD_DIFFERS.at("file", str(problem))
         return Check(Level.REBUILT, "rebuild", "failed", (finding,))
     found = [
-        REBUILD_DIFFERS.at(subject, f"{got} in the new database, but {wanted} in the verified file")
+        REBUILD_DIFFERS.at(subject, f"{got} in the new database but {wanted} in the verified file")
         for subject, got, wanted in (
             ("HASH", rebuilt.hash, inspection.hash),
             ("elements", rebuilt.element_count, inspection.element_count),

@@ -51,8 +51,11 @@ def write_without_gaps(
 def describe_closed_gaps(compact_revision: Revision, last_gap: int) -> str:
     """What users must know about a file in which gaps were closed."""
     if last_gap <= compact_revision:
-        return "records of keys skipped versions, which makes etcd miscount: the compacted records were left out"
+        return (
+            "the compacted records were omitted because they contain gaps in key versions, which cause etcd to "
+            "miscount versions"
+        )
     return (
-        f"etcd had stored a wrong version at revision {last_gap}, and would miscount again: the history before that revision was "
-        "left out"
+        f"the history before revision {last_gap} was omitted because etcd had stored an incorrect key version there "
+        "and would miscount versions again"
     )

@@ -74,7 +74,7 @@ def read(paths: CertificatePaths) -> CertificateFile:
         certificate, *chain = x509.load_pem_x509_certificates(_bytes(paths.certificate))
     except PermissionError:
         return CertificateFile(
-            paths.certificate, paths.what, "this user has no permission to read it", may_need_sudo=True
+            paths.certificate, paths.what, "this user does not have permission to read it", may_need_sudo=True
         )
     except OSError as problem:
         return CertificateFile(paths.certificate, paths.what, problem.strerror or str(problem))
@@ -196,7 +196,7 @@ def _key_problem(key: Path) -> str:
     except OSError as problem:
         return problem.strerror or str(problem)
     except TypeError:
-        return "it is encrypted, and etcd cannot ask for a password"
+        return "it is encrypted, and etcd cannot prompt for a passphrase"
     except ValueError:
         return "it is not a private key in PEM format" if content.strip() else "the file is empty"
     return ""

@@ -46,11 +46,14 @@ class CertificateKind:
         return directory / f"{self.place}.key"
 
 
-AUTHORITY = CertificateKind("ca", "etcd/ca", "signs the others", common_name="etcd-ca", is_authority=True)
-SERVER = CertificateKind("server", "etcd/server", "etcd's certificate for clients", for_servers=True)
+AUTHORITY = CertificateKind("ca", "etcd/ca", "signs the other certificates", common_name="etcd-ca", is_authority=True)
+SERVER = CertificateKind("server", "etcd/server", "presented by etcd to clients", for_servers=True)
 PEER = CertificateKind("peer", "etcd/peer", "for connections between members", for_servers=True)
 HEALTHCHECK = CertificateKind(
-    "healthcheck-client", "etcd/healthcheck-client", "etcdctl and backups", common_name="kube-etcd-healthcheck-client"
+    "healthcheck-client",
+    "etcd/healthcheck-client",
+    "for etcdctl and backups",
+    common_name="kube-etcd-healthcheck-client",
 )
 API_SERVER = CertificateKind(
     "apiserver-etcd-client", "apiserver-etcd-client", "kube-apiserver", common_name="kube-apiserver-etcd-client"

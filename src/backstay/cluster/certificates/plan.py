@@ -96,9 +96,9 @@ def _make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
     for what, days in (("--days", wish.days), ("--ca-days", wish.authority_days)):
         if not 0 < days <= MOST_DAYS:
             raise errors.Usage(
-                f"a certificate cannot be valid for {days} days",
+                f"invalid certificate validity period: {days} days",
                 where=what,
-                why=f"the number must be from 1 to {MOST_DAYS}",
+                why=f"the value must be between 1 and {MOST_DAYS}",
             )
     hosts, now = checked_hosts(wish.hosts), now.replace(microsecond=0)
     present = {kind: _present(kind, wish.directory) for kind in KINDS}
@@ -143,10 +143,10 @@ def _make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
     plan = PkiPlan(wish.directory, wish.algorithm, tuple(planned), tuple(notices))
     if authority is not None and authority_key is None and plan.changes_something:
         raise errors.PkiUnfit(
-            "cannot create certificates, because the key of the certificate authority is missing",
+            "cannot create certificates because the CA's private key is missing",
             where=str(AUTHORITY.key_in(wish.directory)),
-            next_step=f"copy the key to {AUTHORITY.key_in(wish.directory)}, and run the same command again (after that, you can "
-            "remove the key); or specify an empty directory, to create a new certificate authority there",
+            next_step=f"copy the key to {AUTHORITY.key_in(wish.directory)} and rerun the command (you can remove the "
+            "key afterwards), or specify an empty directory to create a new certificate authority",
         )
     return plan
 
@@ -187,17 +187,17 @@ def _present(kind: CertificateKind, directory: Path) -> tuple[x509.Certificate |
     where = str(kind.certificate_in(directory))
     if certificate is not None and key is None and not kind.is_authority:
         raise errors.PkiUnfit(
-            f"the key of the certificate `{where}` is missing",
+            f"the private key for certificate `{where}` is missing",
             where=str(kind.key_in(directory)),
-            next_step=f"copy the key to {kind.key_in(directory)}; or move the certificate to another directory, and run the same "
-            "command again to create a new certificate and key",
+            next_step=f"copy the key to {kind.key_in(directory)}, or move the certificate to another directory and "
+            "rerun the command to create a new certificate and key",
         )
     if certificate is not None and key is not None and not generate.is_key_of(key, certificate):
         raise errors.PkiUnfit(
-            f"the key `{kind.key_in(directory)}` does not belong to the certificate `{where}`",
+            f"private key `{kind.key_in(directory)}` does not match certificate `{where}`",
             where=where,
-            next_step="replace the key with the right one; or move both files to another directory, and run the same command again "
-            "to create a new certificate and key",
+            next_step="replace the key with the correct one, or move both files to another directory and rerun the "
+            "command to create a new certificate and key",
         )
     return certificate, key
 
@@ -243,16 +243,18 @@ def _notices(
         raise errors.PkiUnfit(
             f"`{path}` was not issued by the certificate authority in this directory",
             where=str(path),
-            next_step="move this certificate and its key to another directory; or replace etcd/ca.crt and etcd/ca.key in this "
-            "directory with those of the authority that issued this certificate",
+            next_step="move this certificate and its key to another directory, or replace etcd/ca.crt and "
+            "etcd/ca.key in this directory with the certificate and key of the issuing CA",
         )
-    replace = f"move {path.name} and its key aside, and run the command again"
+    replace = f"move {path.name} and its key aside and rerun the command"
     notices = []
     if found.not_valid_after_utc <= now:
-        notices.append(f"{path} expired on {found.not_valid_after_utc:%Y-%m-%d} but is kept; add --renew, or {replace}")
+        notices.append(
+            f"{path} expired on {found.not_valid_after_utc:%Y-%m-%d} but was kept; add --renew, or {replace}"
+        )
     missing = [host for host in hosts if host not in hosts_of(found)] if kind.for_servers else []
     if missing:
-        notices.append(f"{path} is kept but is not valid for {', '.join(missing)}; to replace it, {replace}")
+        notices.append(f"{path} was kept but is not valid for {', '.join(missing)}; to replace it, {replace}")
     return notices
 
 
@@ -264,8 +266,8 @@ def _checked_host(host: str) -> str:
         name = bare.lower().removesuffix(".")
     if not _DNS_NAME.fullmatch(name) or len(name) > _LONGEST_NAME:
         raise errors.Usage(
-            f"{host!r} is neither a host name nor an address",
+            f"{host!r} is not a valid host name or IP address",
             where="--hosts",
-            next_step="write names and addresses without scheme and port: etcd.example.com,10.0.0.5",
+            next_step="specify names and addresses without a scheme or port: etcd.example.com,10.0.0.5",
         )
     return name

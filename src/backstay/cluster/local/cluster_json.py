@@ -142,7 +142,7 @@ def load_cluster(directory: Path) -> LocalCluster:
             content = file.read(SIZE_LIMIT_BYTES)
     except FileNotFoundError, NotADirectoryError:
         raise errors.ClusterAbsent(
-            f"`{directory}` contains no cluster that `backstay cluster up` has created", where=str(path)
+            f"`{directory}` does not contain a cluster created by `backstay cluster up`", where=str(path)
         ) from None
     except OSError as problem:
         raise errors.SourceUnreadable(
@@ -152,31 +152,32 @@ def load_cluster(directory: Path) -> LocalCluster:
         return _decode(directory, json.loads(content))
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError, errors.BackstayError) as problem:
         raise errors.FormatInvalid(
-            f"`{path}` is not a valid description of a cluster",
+            f"`{path}` is not a valid cluster description",
             where=str(path),
             why=str(problem),
-            next_step="if another release of backstay has written this file, use that release; if the file is damaged, end the "
-            "members yourself, and create a new cluster with `backstay cluster up --directory NEW`. `pgrep -a etcd` lists "
-            "every etcd on this machine: end only the members of this cluster",
+            next_step="if this file was written by a different version of backstay, use that version. If the file is "
+            "corrupt, stop the members manually and create a new cluster with `backstay cluster up --directory NEW`. "
+            "`pgrep -a etcd` lists every etcd process on this machine, so take care to stop only this cluster's "
+            "members",
         ) from problem
 
 
 def _decode(directory: Path, said: dict[str, Any]) -> LocalCluster:
     if said["format"] != FORMAT:
-        raise ValueError(f"this release of backstay does not support the format {said['format']!r}")
+        raise ValueError(f"this version of backstay does not support format {said['format']!r}")
     origin = Origin(said["origin"])
     source = Path(_text(said["source"])) if said["source"] is not None else None
     if (source is None) != (origin is Origin.NEW):
         raise ValueError("the fields `origin` and `source` contradict each other")
     listed = said["members"]
     if not isinstance(listed, list) or not 0 < len(listed) <= MOST_MEMBERS:
-        raise ValueError(f"the number of members must be from 1 to {MOST_MEMBERS}")
+        raise ValueError(f"the number of members must be between 1 and {MOST_MEMBERS}")
     members = []
     for number, entry in enumerate(listed, start=1):
         name = _text(entry["name"])
         is_grown = number == 1 and origin is Origin.DIRECTORY
         if not is_grown and not SAFE_NAME.fullmatch(name):
-            raise ValueError(f"{name!r} is not a valid name for a member")
+            raise ValueError(f"{name!r} is not a valid member name")
         data_dir = source if is_grown else directory / "data" / name
         assert data_dir is not None
         urls = (_text(entry["client_url"]), _text(entry["peer_url"]))

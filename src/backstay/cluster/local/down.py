@@ -113,7 +113,7 @@ def await_end(identity: ProcessIdentity, name: str, clock: Clock) -> None:
     """Wait until a killed process has ended. Raises `ClusterNotReady`."""
     if not wait_until(lambda: has_ended(identity), clock, timeout=KILL_SECONDS, interval=POLL_SECONDS):
         raise errors.ClusterNotReady(
-            f"the member {name} (process {identity.pid}) still runs {KILL_SECONDS:.0f} s after SIGKILL",
-            next_step="the process probably waits for a disk that does not answer: look for disk errors with `dmesg`, then run the "
-            "same command again",
+            f"member {name} (process {identity.pid}) is still running {KILL_SECONDS:.0f} s after SIGKILL",
+            next_step="the process is probably blocked on an unresponsive disk: check `dmesg` for disk errors, then "
+            "rerun the command",
         )

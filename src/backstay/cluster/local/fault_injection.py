@@ -57,9 +57,10 @@ def plan_kill(cluster: LocalCluster, name: str) -> BreakPlan:
     process = find_member(cluster, member)
     if process is None:
         raise errors.Usage(
-            f"the member {member.name} is not running",
+            f"member {member.name} is not running",
             where=str(cluster.directory),
-            next_step=f"`{suggest(OWN, 'backstay cluster status --directory {}', cluster.directory)}` shows the running members",
+            next_step="list the running members with "
+            f"`{suggest(OWN, 'backstay cluster status --directory {}', cluster.directory)}`",
         )
     return BreakPlan(cluster, member, process, None)
 
@@ -69,16 +70,16 @@ def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
     member = _member(cluster, name)
     if cluster.origin is Origin.DIRECTORY and member.number == 1:
         raise errors.Usage(
-            f"backstay does not empty `{member.data_directory}`, because this directory existed before the cluster was created",
+            f"refusing to empty `{member.data_directory}` because the directory existed before the cluster was created",
             where=member.name,
             next_step="choose another member, or create a cluster from a snapshot: "
             "`backstay cluster up --from FILE --directory NEW`",
         )
     if not member.has_data:
         raise errors.Usage(
-            f"the member {member.name} has no data that could be removed",
+            f"member {member.name} has no data to remove",
             where=str(member.data_directory),
-            next_step="let the member join the cluster again: "
+            next_step="to rejoin the member to the cluster, run "
             f"`{suggest(OWN, 'backstay cluster up --directory {}', cluster.directory)}`",
         )
     taken = (member.data_directory.with_name(f"{member.name}.emptied-{number}") for number in range(1, 1000))
@@ -125,5 +126,5 @@ def _member(cluster: LocalCluster, name: str) -> LocalMember:
             return member
     names = ", ".join(member.name for member in cluster.members)
     raise errors.Usage(
-        f"this cluster has no member {name!r}", where=str(cluster.directory), next_step=f"choose one of {names}"
+        f"this cluster has no member named {name!r}", where=str(cluster.directory), next_step=f"choose one of {names}"
     )

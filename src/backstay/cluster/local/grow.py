@@ -47,7 +47,7 @@ def rejoin(starter: Starter, member: LocalMember) -> None:
         membership = Membership(client, starter.clock, str(starter.cluster.directory))
         old = membership.at((member.peer_url,)) if not member.has_data else None
         if old is not None and not old.is_learner:
-            starter.progress.begin(f"removing the old entry of {member.name}", None)
+            starter.progress.begin(f"removing the old member entry for {member.name}", None)
             membership.remove(old.member_id, member.name)
         _join(starter, membership, member)
 
@@ -74,7 +74,7 @@ def _join(starter: Starter, membership: Membership, member: LocalMember) -> None
         f"{names.get(url) or peer.name}={url}" for peer in membership.members() for url in peer.peer_urls
     )
     starter.start(member, initial_cluster, "existing")
-    starter.progress.begin(f"waiting until {member.name} has caught up", None)
+    starter.progress.begin(f"waiting for {member.name} to catch up", None)
     membership.promote(
         (member.peer_url,),
         member.name,

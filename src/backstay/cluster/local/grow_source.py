@@ -61,10 +61,10 @@ def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
                 raise errors.DirectorySeveralMembers(
                     f"cannot start a local cluster from `{directory}`: it belongs to a cluster of {len(members)} members",
                     where=str(directory),
-                    why=f"its members are {names}; the data of one member alone may be incomplete",
-                    next_step="save a snapshot of the cluster, and specify that file with --from. If only this member is left, "
-                    f"run `{suggest(OWN, _RESTORE, directory)}`, where NEW is the name of a directory to create. Then start the "
-                    "cluster with --from NEW",
+                    why=f"its members are {names}; a single member's data may be incomplete",
+                    next_step="save a snapshot of the cluster and specify that file with --from. If this is the only "
+                    f"remaining member, run `{suggest(OWN, _RESTORE, directory)}`, where NEW is a directory to "
+                    "create, then start the cluster with --from NEW",
                 )
             _refuse_old_requests(directory, program)
             hashed = hash_kv_of(store, Revision(0), rule_of(program.version))
@@ -99,11 +99,12 @@ def _has_version_gaps(directory: Path, database: Database) -> bool:
     gap = last_version_gap(database)
     if is_miscounted(database, gap):
         raise errors.SnapshotInvalid(
-            f"cannot start a local cluster from `{directory}`, because its members could diverge",
+            f"cannot start a local cluster from `{directory}` because its members could diverge",
             where=str(directory),
-            why=f"etcd has stored a wrong version at revision {gap}, and would miscount again (version-gap)",
-            next_step=f"serve the directory with `{suggest(OWN, 'backstay serve --data-dir {}', directory)}`, compact it at its "
-            "current revision, and run `backstay ctl defrag`. That deletes the history, but no key. Then start the cluster",
+            why=f"etcd stored an incorrect key version at revision {gap} and would miscount versions again (version-gap)",
+            next_step=f"serve the directory with `{suggest(OWN, 'backstay serve --data-dir {}', directory)}`, compact "
+            "it at its current revision and run `backstay ctl defrag`. This deletes the history but keeps all keys. "
+            "Then start the cluster",
         )
     return bool(gap)
 
@@ -113,7 +114,7 @@ def _refuse_newer(directory: Path, version: str, program: EtcdProgram) -> None:
         raise errors.EtcdProgramOld(
             f"`{directory}` was written by etcd {version}, but {program.path} is etcd {program.version}",
             where=str(directory),
-            next_step=f"specify an etcd program of release {version.rpartition('.')[0]} or newer with --etcd FILE",
+            next_step=f"use --etcd FILE to specify an etcd binary of version {version.rpartition('.')[0]} or later",
         )
 
 
@@ -129,20 +130,20 @@ def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
     log = read_segments(log_directory, from_index=snapshots[-1].index if snapshots else 0)
     if any(isinstance(body, V2Request) for body in logged_requests(log.entries)):
         raise errors.EtcdProgramNew(
-            f"etcd {program.version} cannot start with `{directory}`",
+            f"etcd {program.version} cannot start on the data in `{directory}`",
             where=str(log_directory),
-            why="the write-ahead log contains entries of etcd 3.5 or older, which this release does not support",
-            next_step="specify an etcd 3.6 program with --etcd FILE. Or make a copy of the data with a new log: run "
-            f"`{suggest(OWN, _RESTORE, directory)}`, where NEW is the name of a directory to create. Then start the cluster "
-            "with --from NEW",
+            why="the WAL contains entries written by etcd 3.5 or earlier, which this version does not support",
+            next_step="specify an etcd 3.6 binary with --etcd FILE. Alternatively, copy the data with a new WAL by "
+            f"running `{suggest(OWN, _RESTORE, directory)}`, where NEW is a directory to create, then start the "
+            "cluster with --from NEW",
         )
 
 
 def _damaged(directory: Path, why: str) -> errors.BackstayError:
     return errors.SnapshotInvalid(
-        f"cannot start a local cluster from `{directory}`, because this data directory is damaged",
+        f"cannot start a local cluster from `{directory}` because the data directory is corrupt",
         where=str(directory),
         why=why,
-        next_step="specify an undamaged copy or a snapshot with --from; "
-        f"`{suggest(OWN, 'backstay snapshot verify {}', directory)}` lists all damage",
+        next_step="specify an intact copy or a snapshot with --from; "
+        f"`{suggest(OWN, 'backstay snapshot verify {}', directory)}` lists all errors",
     )

@@ -69,7 +69,7 @@ class Starter:
                     said = problem
                 self.refuse_ended(member)
         raise errors.ClusterNotReady(
-            f"the member {member.name} does not answer read requests",
+            f"member {member.name} is not responding to read requests",
             where=str(self.cluster.log(member)),
             why=said.why or said.what,
         ) from said
@@ -80,9 +80,9 @@ class Starter:
             if not is_version_undecided(member.peer_url, self.cluster.credentials()):
                 return
         raise errors.ClusterNotReady(
-            f"no member can join {member.name}",
+            f"new members cannot join {member.name}",
             where=str(self.cluster.log(member)),
-            why="etcd has not decided the version of the cluster",
+            why="etcd has not determined the cluster version yet",
         )
 
     def refuse_ended(self, member: LocalMember) -> None:
@@ -91,11 +91,11 @@ class Starter:
         if identity is None or has_ended(identity):
             log = self.cluster.log(member)
             raise errors.EtcdDoesNotStart(
-                f"the member {member.name} (etcd {self.cluster.program.version}) has ended unexpectedly",
+                f"member {member.name} (etcd {self.cluster.program.version}) exited unexpectedly",
                 where=str(log),
                 why=log_tail(log),
-                next_step="read the end of the member's log; "
-                f"`{suggest(OWN, 'backstay cluster down --directory {}', self.cluster.directory)}` stops the other members",
+                next_step="check the end of the member's log; to stop the other members, run "
+                f"`{suggest(OWN, 'backstay cluster down --directory {}', self.cluster.directory)}`",
             )
 
 

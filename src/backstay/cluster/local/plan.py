@@ -76,19 +76,19 @@ def plan_up(wish: UpOptions, chance: random.Random, progress: Progress) -> UpPla
     refuse_occupied(directory)
     if wish.program is None:
         raise errors.EtcdProgramMissing(
-            "the members of a cluster need the program `etcd`, which was not found on this machine"
+            "a local cluster requires the `etcd` binary, which was not found on this machine"
         )
     count = DEFAULT_MEMBERS if wish.member_count is None else wish.member_count
     if not 1 <= count <= MOST_MEMBERS:
         raise errors.Usage(
-            f"a cluster cannot have {count} members",
+            f"invalid number of members: {count}",
             where="--members",
-            why=f"the number must be from 1 to {MOST_MEMBERS}",
+            why=f"the value must be between 1 and {MOST_MEMBERS}",
         )
     name = wish.name or DEFAULT_NAME
     if not SAFE_NAME.fullmatch(name):
         raise errors.Usage(
-            f"{name!r} is not a valid name for a cluster", where="--name", next_step="use letters and digits"
+            f"{name!r} is not a valid cluster name", where="--name", next_step="use only letters and digits"
         )
     source = wish.source.absolute() if wish.source is not None else None
     if source is None:
@@ -138,10 +138,8 @@ def _cluster(
 
 def _founding(cluster: LocalCluster, options: UpOptions) -> UpPlan:
     if options.user:
-        raise errors.Usage(
-            "a new cluster has no users yet, so nobody can log in", where="--user", next_step="leave out --user"
-        )
-    steps = [*_first_steps(cluster), f"start {_names(cluster.members)} and wait until each one answers"]
+        raise errors.Usage("a new cluster has no users to log in as", where="--user", next_step="omit --user")
+    steps = [*_first_steps(cluster), f"start {_names(cluster.members)} and wait for each one to respond"]
     return UpPlan(cluster, True, None, None, tuple(steps), ())
 
 
@@ -154,8 +152,8 @@ def _restoring(cluster: LocalCluster, unpacking: Unpacking | None, progress: Pro
     steps = [
         *_first_steps(cluster),
         f"restore {shown(cluster.source)} into {len(targets)} data directories at revision {restore.revision_after}",
-        f"start {_names(cluster.members)} and wait until each one answers",
-        "compare the HashKV of all members with the restored one",
+        f"start {_names(cluster.members)} and wait for each one to respond",
+        "compare the HashKV of all members with the restored data",
     ]
     return UpPlan(cluster, True, restore, None, tuple(steps), (*restore.changes, *restore.notices))
 
@@ -163,24 +161,25 @@ def _restoring(cluster: LocalCluster, unpacking: Unpacking | None, progress: Pro
 def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpOptions) -> UpPlan:
     if grown.has_users and not options.user:
         raise errors.Usage(
-            f"the data in `{cluster.source}` has authentication enabled, so only a user with the role root can add members",
+            f"the data in `{cluster.source}` has authentication enabled, so only a user with the root role can add members",
             next_step="add --user root:PASSWORD",
         )
     first, *others = cluster.members
     steps = list(_first_steps(cluster))
     if grown.has_version_gaps:
         steps.append(
-            "write its database again without the compacted records, whose version gaps would make etcd miscount"
+            "rewrite its database without the compacted records, whose version gaps would cause etcd to miscount versions"
         )
-    steps.append(f"start etcd {cluster.program.version} on {cluster.source} as {first.name}")
+    steps.append(f"start etcd {cluster.program.version} as {first.name}, using the data in {cluster.source}")
     if grown.peer_urls != (first.peer_url,):
         steps.append(f"change its peer address from {', '.join(grown.peer_urls) or 'none'} to {first.peer_url}")
-    steps += [f"add {member.name} as a learner, start it, make it a voter when it has caught up" for member in others]
-    steps.append(f"compare the HashKV of all members at revision {grown.promise.revision} with that of the directory")
-    notices = [f"{cluster.source} becomes member 1 of {len(cluster.members)} and stays where it is"]
+    steps += [f"add {member.name} as a learner, start it and promote it once it has caught up" for member in others]
+    steps.append(f"compare the HashKV of all members with the source directory at revision {grown.promise.revision}")
+    notices = [f"{cluster.source} will be used in place as member 1 of {len(cluster.members)}"]
     if others:
         notices.append(
-            "`backstay serve` can no longer open it afterwards; `backstay snapshot restore` turns it into a single member again"
+            "`backstay serve` will no longer be able to open it; use `backstay snapshot restore` to convert it back "
+            "to a single member"
         )
     return UpPlan(cluster, True, None, grown.promise, tuple(steps), tuple(notices))
 
@@ -199,9 +198,9 @@ def _going_on(cluster: LocalCluster, options: UpOptions) -> UpPlan:
         if wanted is not None and wanted != there:
             with known(local_cluster=str(cluster.directory)):
                 raise errors.ClusterDiffers(
-                    f"`{cluster.directory}` already contains a cluster with other settings",
+                    f"`{cluster.directory}` already contains a cluster with different settings",
                     where=str(cluster.directory),
-                    why=f"{flag} specifies {_as_typed(wanted)}, but the existing cluster has {_as_typed(there)}",
+                    why=f"{flag} is {_as_typed(wanted)}, but the existing cluster uses {_as_typed(there)}",
                 )
     if not has_quorum(cluster):
         raise errors.ClusterNotReady(
@@ -209,15 +208,17 @@ def _going_on(cluster: LocalCluster, options: UpOptions) -> UpPlan:
             where=str(cluster.directory),
             next_step=next_command(cluster),
         )
-    steps = ["start the members that do not run, finish interrupted steps, wait until each one answers"]
+    steps = ["start the stopped members, finish any interrupted steps and wait for each member to respond"]
     emptied = [member for member in cluster.members if member not in whole_members(cluster)]
-    steps += [f"remove the old entry of {member.name}, let it join as a learner, promote it" for member in emptied]
+    steps += [
+        f"remove the old member entry for {member.name}, add it as a learner and promote it" for member in emptied
+    ]
     return UpPlan(cluster, False, None, None, tuple(steps), ())
 
 
 def _first_steps(cluster: LocalCluster) -> list[str]:
     steps = [f"make {cluster.directory}"]
-    return [*steps, f"make certificates in {cluster.pki}"] if cluster.is_tls else steps
+    return [*steps, f"generate certificates in {cluster.pki}"] if cluster.is_tls else steps
 
 
 def _as_typed(value: object) -> str:
@@ -244,7 +245,7 @@ def _free_ports(count: int, chance: random.Random) -> list[int]:
                 probe.bind(("127.0.0.1", port))
                 found.append(port)
     raise errors.HostRefused(
-        "found too few free ports on 127.0.0.1 for the members",
+        "not enough free ports on 127.0.0.1 for the members",
         why=f"{_PORT_ATTEMPTS} ports were tried",
-        next_step="end programs that listen on many ports (`ss -ltnp` lists them), then try again",
+        next_step="stop processes that listen on many ports (`ss -ltnp` lists them), then try again",
     )

@@ -83,7 +83,7 @@ def start_member(
     if identity is None:
         reap(process.pid)
         raise errors.EtcdDoesNotStart(
-            f"the member {member.name} ended immediately after its start",
+            f"member {member.name} exited immediately after starting",
             where=str(cluster.log(member)),
             why=log_tail(cluster.log(member)),
         )

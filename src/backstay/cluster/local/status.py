@@ -109,8 +109,8 @@ def _report(
 
 def _problem(said: str, *, is_running: bool, is_emptied: bool) -> str:
     if is_emptied:
-        return "its data was removed: it has to join again"
-    return said if is_running else "it does not run"
+        return "its data was removed, so it must rejoin the cluster"
+    return said if is_running else "it is not running"
 
 
 def _role(status: MemberStatus | None, *, is_running: bool) -> str:

@@ -78,7 +78,7 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
         if plan.is_new:
             write_durable(tools.disk, cluster.directory / FILE_NAME, encode_cluster(cluster))
         if cluster.is_tls:
-            tools.progress.begin("making certificates", None)
+            tools.progress.begin("generating certificates", None)
             write_certificates(make_plan(PkiOptions(cluster.pki), began), tools.disk, tools.entropy)
         restored = _restored(cluster, tools)
         if plan.is_new:

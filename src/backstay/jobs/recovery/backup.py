@@ -113,7 +113,7 @@ def _back_up_cluster(
 
     def store(copy: ConfiguredCopy, source: ReadCluster) -> str:
         if copy.name in silent:
-            raise errors.StorageUnreachable("the server of its file system does not answer")
+            raise errors.StorageUnreachable("the file server is not responding")
         with copy.open() as opened:
             return opened.store(source, taken).point
 

@@ -34,8 +34,8 @@ def setup_reminders(access: Access, host: Host, *, is_new: bool) -> list[str]:
     located = outcome(lambda: host_configuration(access.config, access.environment, host))
     if located is None or isinstance(located, errors.BackstayError):
         task = (
-            "unless a CronJob makes the backups, copy backstay.toml to /etc/backstay, and run "
-            "`sudo backstay admit NAME --root-key KIT` for each repository, then `sudo backstay deploy systemd --start`"
+            "unless backups are taken by a CronJob, copy backstay.toml to /etc/backstay, run `sudo backstay admit "
+            "NAME --root-key KIT` for each repository, then run `sudo backstay deploy systemd --start`"
         )
         return [advice(task)] if is_new else []
     file, configuration = located
@@ -51,7 +51,7 @@ def setup_reminders(access: Access, host: Host, *, is_new: bool) -> list[str]:
         ):  # `kubeadm reset` does not touch backstay's files
             commands = commands[-1:] if as_service and not has_timer(cluster, own) else []
         reminders += filter(None, [mount_first(cluster)])
-        reminders += (f"to make backups again, run `{command}`" for command in commands)
+        reminders += (f"to resume backups, run `{command}`" for command in commands)
     return reminders
 
 
@@ -101,7 +101,7 @@ def _admissions(kits: Mapping[str, Path], *, are_all: bool) -> list[Command]:
 def mount_first(cluster: Cluster) -> str:
     """The warning that goes with `init`; empty if no repository is missing."""
     names = " and ".join(_lost_repositories(cluster))
-    return names and f"{names} will be created anew. If its disk or share still exists, mount that instead"
+    return names and f"{names} will be recreated. If the original disk or share still exists, mount it instead"
 
 
 def _lost_repositories(cluster: Cluster) -> list[str]:

@@ -77,8 +77,8 @@ from backstay.verdict.state import HERE
 
 GatherHost = Callable[[FilesOfNewHost | None], HostFacts]
 _INCOMPLETE = (
-    "this backup lacks a file of the control plane; a lost manifest or key comes from the last complete backup of its host, if "
-    "there is one"
+    "this backup is missing a control-plane file; any missing manifest or key is taken from the host's last complete "
+    "backup, if there is one"
 )
 
 
@@ -231,11 +231,11 @@ class SourceChooser(Closing):
             api_servers or (choice.why_incomplete and choice.facts.kubernetes_prefix)
         ):
             return {}
-        self._progress.begin("checking the encrypted values", None)
+        self._progress.begin("checking encrypted values", None)
         check = partial(check_store, reading.store)
         if not api_servers:
             names = key_names(check(None).unreadable)
-            notice = f"check that each API server has {names}, with which this data is encrypted"
+            notice = f"check that each API server has {names}, which this data is encrypted with"
             return {HERE: KeyPlan(notices=(notice,))} if names else {}
         of_hosts = [keys.text for keys in api_servers.values()]
         plans = {
@@ -264,7 +264,7 @@ class SourceChooser(Closing):
         with LiveSource(Client(options, clock=self._clock)) as cluster:
             keys = caught(partial(plan, cluster))
         if isinstance(keys, errors.BackstayError):
-            notice = f"it is unknown whether {own.path} decrypts the Secrets of that cluster: {keys.what}"
+            notice = f"cannot determine whether {own.path} decrypts that cluster's Secrets: {keys.what}"
             return KeyPlan(notices=(notice,) if own.path else ()), staged
         if not keys.text:
             return keys, staged
@@ -293,10 +293,10 @@ class SourceChooser(Closing):
         local = choice.local
         if member.files is not None and local.is_within(member.files) and is_locked(member.files.database):
             raise errors.DirectoryInUse(
-                "etcd still runs on this host, and may change files that the recovery needs",
+                "etcd is still running on this host and may modify files that the recovery needs",
                 where=str(member.files.directory),
-                why=f"the best source for the recovery uses files of this etcd: {choice.name}",
-                next_step="if the cluster works, there is nothing to recover; if not, stop etcd, then run the same command again",
+                why=f"the best recovery source uses this member's files: {choice.name}",
+                next_step="if the cluster is healthy, there is nothing to recover; otherwise, stop etcd and rerun the command",
             )
         return replace(
             options,
@@ -390,9 +390,9 @@ class SourceChooser(Closing):
         elif request.rolls_forward:
             if request.sources.at not in ("", LATEST) and candidate.backup is not None:
                 raise errors.Usage(
-                    "--at and --roll-forward contradict each other: --at chooses an earlier moment, but --roll-forward adds "
-                    "all later writes",
-                    next_step="remove one of the two",
+                    "--at and --roll-forward cannot be combined: --at selects an earlier point in time, whereas "
+                    "--roll-forward replays all later writes",
+                    next_step="remove one of the two options",
                 )
             return reader.roll(candidate.backup or candidate)
         return comparison.open(candidate)

@@ -56,10 +56,10 @@ def host_to_examine(connection: ConnectionSettings, environment: Mapping[str, st
     access = Access.from_arguments((), environment)
     find = partial(host_for, access, endpoints=connection.endpoints or (), only_examines=True)
     try:
-        host = Probe("etcd's process", find, monotonic() + PROGRAM_SECONDS, NO_COMMAND).result_or_error()
+        host = Probe("the etcd process", find, monotonic() + PROGRAM_SECONDS, NO_COMMAND).result_or_error()
     except errors.InstallationUnclear as problem:
         if configured_clusters(access) and not connection.names_etcd:
-            problem.next_step = "choose one with --data-dir DIR, or one that runs with --endpoints URL"
+            problem.next_step = "select one with --data-dir DIR, or select a running one with --endpoints URL"
             raise
         return LocalHost(access.root)
     return LocalHost(access.root) if isinstance(host, Unknown) or connection.discovery_srv else host
@@ -83,14 +83,14 @@ def search_for(
     """
     if data_dir is not None and snapshot is not None:
         raise errors.Usage(
-            "--data-dir and --snapshot cannot be used together", next_step="run the command once for each of them"
+            "--data-dir and --snapshot cannot be used together", next_step="run the command separately for each"
         )
     if snapshot is not None:
         return Search(snapshot=_existing(snapshot))
     discovery = discover(host.root, files=files_of(host, None), data_dir=data_dir, endpoints=connection.endpoints or ())
     if data_dir is not None and not (discovery.is_selected and (selects or discovery.selector)):
         if selects:
-            raise errors.InstallationUnclear(f"`{data_dir}` is not a data directory of an etcd on this host")
+            raise errors.InstallationUnclear(f"`{data_dir}` is not an etcd data directory on this host")
         if data_dir.name == "member" and not file_status.exists(_existing(data_dir) / "member"):
             data_dir = data_dir.parent
         beside = find_configured_backups((), environment, host)
@@ -109,14 +109,14 @@ def search_for(
     except errors.NoEtcdFound:
         pass
     except errors.BackstayError as problem:
-        notes = (*notes, f"the members were not asked: {problem}")
+        notes = (*notes, f"the members were not queried: {problem}")
     etcd, urls = _examined(discovery, connection, options, host)
     places = _backups_of(etcd, urls, environment, host)
     if places.repositories:
         notes = (
             *notes,
             advice(
-                "according to backstay.toml, the backups are in {}; `backstay status` checks them",
+                "according to backstay.toml, the backups are in {}; check them with `backstay status`",
                 ", ".join(places.repositories),
             ),
         )
@@ -214,7 +214,7 @@ def _read_troubles(
     if (cluster := places.cluster) is None:
         return remembered_troubles(last_backups, access, host)
     wiring = replace(Wiring.of(access, SilentReporter()), reads_only_new=True)
-    silence = errors.StorageUnreachable("the server of its file system does not answer")
+    silence = errors.StorageUnreachable("the file server is not responding")
     silent = dict.fromkeys(silent_repositories(cluster, host), silence)
     return cluster_status(cluster, promised_to(cluster), wiring, unreachable=silent).troubles
 

@@ -71,12 +71,12 @@ def outcome_of(report: object) -> Outcome | None:
 def pki_reminders(pki: PkiAction, selection: Command | None = None) -> list[str]:
     """What is left to do about the keys. `selection` has the options that name the hosts."""
     if pki is PkiAction.RESTORE:
-        return ["if you have copied the new admin.conf to ~/.kube/config, copy it again"]
+        return ["if you copied the new installation's admin.conf to ~/.kube/config, copy it again"]
     if pki is not PkiAction.KEEP:
         return []
     if selection is None:
-        return [advice("let the nodes and users in again: `sudo backstay recover --pki restore`")]
-    return [advice("let the nodes and users in again: `backstay recover {} --pki restore`", selection)]
+        return [advice("restore access for nodes and users: `sudo backstay recover --pki restore`")]
+    return [advice("restore access for nodes and users: `backstay recover {} --pki restore`", selection)]
 
 
 def snapshot_reminder() -> str:
@@ -128,13 +128,13 @@ class HostEnding:
         """Returns the new backups, and a note for each that has failed."""
         here = self._here
         backup = back_up_recovered(here.sources, self._host, here.reporter, here.recovery.data_directory())
-        failed = "a new backup has failed, so repeat it with `sudo backstay run --now`: {}"
+        failed = "the post-recovery backup failed; retry it with `sudo backstay run --now`: {}"
         return backup.saved, [advice(failed, why) for why in backup.problems]
 
     def _with_later_backup(self, report: RecoverReport) -> RecoverReport:
         """An etcd that a person starts does not run yet, so that person has to back it up too."""
         commands = backup_commands(self._here.sources, self._host)
-        later = [f"when etcd runs, back it up: `{command}`" for command in commands] or [snapshot_reminder()]
+        later = [f"once etcd is running, take a backup: `{command}`" for command in commands] or [snapshot_reminder()]
         setup = setup_reminders(self._here.sources.access, self._host, is_new=False)
         return replace(report, reminders=(*report.reminders, *setup, *later))
 

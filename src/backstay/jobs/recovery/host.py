@@ -175,7 +175,7 @@ class RecoveryHost:
             return ""
         if self.unrouted and (admin := read_kubeconfig(host, ADMIN_CONF)) and admin.server == self.unrouted:
             return ""
-        self.tools.progress.begin("trying the API server as kubectl does", None)
+        self.tools.progress.begin("checking kubectl access to the API server", None)
         why = why_kubectl_fails(host, clock, BALANCER_SECONDS)
         self.tools.progress.finish()
         return why
@@ -190,7 +190,7 @@ class RecoveryHost:
         server = read_api_server(found, files)
         if port is None or server is None:
             return NOT_CHECKED
-        self.tools.progress.begin("connecting as the nodes do", None)
+        self.tools.progress.begin("checking node access to the API server", None)
         access = check_client_access(
             host, address, port, server.flags.get("advertise-address", address), self.tools.clock
         )
@@ -255,7 +255,7 @@ class RecoveryHost:
 
     def plan_old_keys(self, plan: HostPlan, hosts: Mapping[str, HostKeys]) -> dict[str, KeyPlan] | None:
         """`plan_old_keys` with the backups that this host knows."""
-        self.tools.progress.begin("checking the encrypted values", None)
+        self.tools.progress.begin("checking encrypted values", None)
         found = self.discover()
         with self.chooser(SourceRequest("", self.sources)) as chooser:
             return plan_old_keys(plan, hosts, partial(chooser.saved_keys, found, found.chosen))
@@ -326,7 +326,8 @@ class RecoveryHost:
             "--encryption-config": str(host.etcd.store_keys or ""),
         }
         return advice(
-            "to restore deleted keys, run `backstay restore-keys {} --prefix {} {}`, which lists them and asks. Or, ",
+            "to restore deleted keys, run `backstay restore-keys {} --prefix {} {}`, which lists them and asks for "
+            "confirmation. Alternatively, ",
             places.repositories[0],
             "",
             arguments(fragment("{} {}", Command(flag), value) for flag, value in flags.items() if value),
@@ -346,9 +347,12 @@ class RecoveryHost:
                 and (own := state.members[0]).serves
                 and (apart := serving_without(own, state.members))
             ):
-                problem.what = f"{own.name} serves this data already, but etcd on {names_of(apart)} serves other data"
+                problem.what = (
+                    f"{own.name} is already serving this data, but etcd on {names_of(apart)} is serving different data"
+                )
                 problem.next_step = advice(
-                    "to give that other data up, run `sudo backstay recover --join {}` on each of those hosts. Or {}",
+                    "to discard the data on those hosts, run `sudo backstay recover --join {}` on each of them. "
+                    "Alternatively, {}",
                     self.facts().join_url,
                     problem.next_step,
                 )

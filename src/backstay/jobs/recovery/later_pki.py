@@ -61,7 +61,7 @@ class PkiJob:
 
     def install(self) -> None:
         """Replace the files."""
-        self._tools.progress.begin("putting the saved keys in place", None)
+        self._tools.progress.begin("restoring the saved CAs and keys", None)
         self._pki.install(self._tools.clock)
 
     def restart(self) -> None:
@@ -95,7 +95,7 @@ def plan_on_this_host(here: RecoveryHost, pki: SavedPki) -> tuple[PkiPlan, PkiJo
     facts = here.facts()
     if len(members := stored(facts.data_directory).members) > 1:
         raise errors.MembersUnaccounted(
-            "the keys must change on all hosts at once, or their API servers would accept different clients",
+            "the keys must be changed on all hosts at once, or the API servers would not all accept the same clients",
             next_step=advice(
                 "run `backstay recover --hosts {} --pki restore`", ",".join(sorted(map(name_of, members)))
             ),

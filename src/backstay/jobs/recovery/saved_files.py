@@ -41,7 +41,7 @@ def read_saved_backups(cluster: Cluster, access: Access, silent: Collection[str]
         if entry.form is not Form.REPOSITORY:
             continue
         if entry.name in silent:
-            problem = errors.StorageUnreachable(f"the file system of {entry.name} does not respond")
+            problem = errors.StorageUnreachable(f"the file system of {entry.name} is not responding")
             continue
         named = replace(access, named=Named(entry, access.configuration, access.configuration_file()))
         try:

@@ -172,7 +172,7 @@ class RecoverySources(Closing):
             and file_status.exists(found.server.snapshots)
         ):
             folders.append(found.server.snapshots)
-        self._progress.begin("looking for snapshot files", None)
+        self._progress.begin("searching for snapshot files", None)
         self._plain_folders += [folder for folder in folders if self._why_silent(folder) is None]
         return [
             *candidates,
@@ -194,13 +194,13 @@ class RecoverySources(Closing):
         newest = max((backups[-1] for backups in self.own_backups), key=lambda backup: backup.time, default=None)
         if newest is None or any(candidate.remembered is newest for candidate in candidates):
             return []
-        problem = errors.SourceNotFound(f"this host has saved it to {newest.location}, but does not find it there")
+        problem = errors.SourceNotFound(f"this host saved the backup to {newest.location}, but it is no longer there")
         stand_in = unreachable(newest.name, problem)
         return [replace(stand_in, id=newest.id, options=SourceOptions("FILE"), remembered=newest, time=newest.time)]
 
     def saved_keys(self, first: Callable[[], Sequence[CompanionFile]] = tuple) -> Iterator[str]:
         """The EncryptionConfigurations among the files `first`, then in each readable backup at the places seen so far."""
-        self._progress.begin("looking for encryption keys in the backups", None)
+        self._progress.begin("searching the backups for encryption keys", None)
         for read in (first, *(read for backups in self._listed_backups for read in backups.saved_files())):
             if not isinstance(files := caught(read), BackstayError):
                 yield from encryption_configurations(files)
@@ -209,7 +209,7 @@ class RecoverySources(Closing):
 
     def _why_silent(self, folder: Path | None) -> BackstayError | None:
         if folder is not None and silent_mounts.is_below(folder, self.silent):
-            return errors.SourceUnreadable("the server of this file system does not answer", where=str(folder))
+            return errors.SourceUnreadable("the file server is not responding", where=str(folder))
         return None
 
     def _at_remembered(self, location: str, folders: list[Path], *, is_configured: bool) -> list[Candidate]:
@@ -223,7 +223,8 @@ class RecoverySources(Closing):
             if any(folder.iterdir()) and folder in folders:
                 return []
         problem = errors.SourceNotFound(
-            "this host has saved a backup there; to use it, give its repository with --from, or backstay.toml with --config"
+            "this host saved a backup there; to use it, specify its repository with --from or specify backstay.toml "
+            "with --config"
         )
         # With a configuration, this is a repository that somebody has removed from it.
         return [] if is_configured else self._unreachable(location, location, problem)
@@ -290,11 +291,13 @@ class RecoverySources(Closing):
         if states := [answer for answer in answers.values() if isinstance(answer, Candidate)]:
             for name, answer in answers.items():
                 if isinstance(answer, BackstayError) and not isinstance(answer, errors.PointNotFound):
-                    self._reporter.warn(f"{name} may have a later state for --at, but cannot be read: {answer}")
+                    self._reporter.warn(
+                        f"{name} may contain a later restore point for --at but cannot be read: {answer}"
+                    )
             # Each state is the last one of its repository before that time. Of equal ones, the first repository wins.
             return Found([max(states, key=lambda state: (state.time or _NEVER, state.revision or 0))], is_exact=True)
         raise next(iter(problems), None) or errors.Usage(
-            "--at chooses a backup in a repository, but this host knows no repository",
+            "--at selects a backup in a repository, but no repository is configured on this host",
             next_step="specify the repository or the file with --from",
         )
 
@@ -317,9 +320,9 @@ class RecoverySources(Closing):
         fitting = [cluster for cluster in clusters if cluster.name == wanted] if wanted else possible
         if len(fitting) != 1:
             raise errors.Usage(
-                f"the configuration has no cluster `{wanted}`"
+                f"the configuration has no cluster named `{wanted}`"
                 if wanted
-                else "the configuration does not show which cluster runs on this host",
+                else "cannot determine from the configuration which cluster runs on this host",
                 why=f"choose one of these with --cluster: {', '.join(cluster.name for cluster in clusters)}",
             )
         return fitting[0]
@@ -336,7 +339,7 @@ class RecoverySources(Closing):
             return list(snapshot_files.find_plain_copies(store, entry.location, place.cluster, self.unpacking))
         clusters, damage = self._clusters_in(place)
         found = [candidate for backups in clusters for candidate in backups.candidates()]
-        return [*found, *(unreachable(f"a part of {entry.name}", problem) for problem in damage[:1])]
+        return [*found, *(unreachable(f"part of {entry.name}", problem) for problem in damage[:1])]
 
     def _clusters_in(self, place: _Place) -> tuple[list[Backups], Sequence[BackstayError]]:
         """The backups of each cluster at `place` that may be this host's, and the damage in the list of backups."""
@@ -361,10 +364,10 @@ class RecoverySources(Closing):
         if damage:
             raise damage[0]
         if not clusters:
-            raise errors.PointNotFound(f"{place.named.entry.name} has no backup that could be restored")
+            raise errors.PointNotFound(f"{place.named.entry.name} does not contain a restorable backup")
         if len(clusters) > 1:
             raise errors.PointNotFound(
-                f"{place.named.entry.name} has backups of {len(clusters)} clusters",
+                f"{place.named.entry.name} contains backups of {len(clusters)} clusters",
                 next_step="choose one with --cluster",
             )
         own = clusters[0].without_spares(unless=self._sources.at)
@@ -481,14 +484,14 @@ def _refuse_other_root(repository: Repository, access: Access) -> None:
     roots = {kit.root.public for kit in access.kits()}
     if roots and roots.isdisjoint((*repository.roots, *repository.former_roots)):
         raise errors.RepositoryRolledBack(
-            "the recovery kit belongs to another repository",
+            "the recovery kit belongs to a different repository",
             where=repository.store.location,
-            why="the root key of this repository differs from the root key in the kit",
-            next_step="compare the address of this repository with the address in the kit; if they are the same, somebody has "
-            "replaced the repository",
+            why="the repository's root key does not match the root key in the kit",
+            next_step="compare the repository's address with the address in the kit; if they match, the repository "
+            "has been replaced",
         )
     if roots and not any(map(repository.is_signed_by, roots)):
         repository.warn(
-            f"the recovery kit cannot prove that {repository.store.location} is yours, because that repository was added without "
-            "it. The repository's own kit can"
+            f"this recovery kit cannot authenticate {repository.store.location} because that repository was added "
+            "without the kit. To authenticate it, use the kit created for that repository"
         )

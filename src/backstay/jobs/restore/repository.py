@@ -72,7 +72,8 @@ def _require_one_cluster(repository: Repository, points: Sequence[Manifest]) -> 
             escaped(f"two clusters store their backups under the same name, {name}: {clusters}"),
             where=repository.store.location,
             next_step=advice(
-                "find a backup of the right cluster with `backstay list REPO` and `backstay show REPO --at ID`, and add --at ID"
+                "find a backup of the correct cluster with `backstay list REPO` and `backstay show REPO --at ID`, "
+                "then add --at ID"
             ),
         )
 
@@ -90,9 +91,11 @@ def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDir
         bump = bump_after(_highest_known_revision(source.chosen), source.state.revision or source.point.facts.revision)
     if bump != DEFAULT_BUMP and len(options.cluster.members) > len(options.targets):
         raise errors.Usage(
-            "the revision was bumped after this backup, so you must specify the bump for members that are restored separately",
-            why="every member must get the same revision, and another host may know of other backups",
-            next_step=f"add `{fragment('--bump-revision {}', bump)}` on every member, or restore them at once with --all-members",
+            "the revision was bumped after this backup, so you must specify the revision bump when restoring members "
+            "separately",
+            why="all members must start at the same revision, but another host may see different backups",
+            next_step=f"add `{fragment('--bump-revision {}', bump)}` for every member, or restore them all at once "
+            "with --all-members",
         )
     return replace(options, changes=replace(options.changes, bump=bump))
 
@@ -152,16 +155,21 @@ def without_skip_hash_check(source: Path) -> Iterator[None]:
     try:
         yield
     except errors.TrailerMismatch as problem:
-        problem.next_step = advice("use another copy of this snapshot; `{}` would restore the damage too", unchecked)
+        problem.next_step = advice(
+            "use another copy of this snapshot; `{}` would restore it with the corruption included", unchecked
+        )
         raise
     except errors.TrailerMissing as problem:
-        problem.what = "the file does not end with the SHA-256 of a snapshot"
+        problem.what = "the file does not end with a snapshot's SHA-256 checksum"
         if (directory := data_directory_of(source)) is not None:
             whole = suggest(OWN, "backstay snapshot restore {} --data-dir NEW", directory)
-            problem.next_step = advice("restore the whole directory: `{}`; without its log: `{}`", whole, unchecked)
+            problem.next_step = advice(
+                "to restore the entire directory, run `{}`; to restore without its WAL, run `{}`", whole, unchecked
+            )
         elif not problem.why:
             problem.next_step = advice(
-                "name another snapshot; or, if this one is a complete copy of `member/snap/db` of a stopped member, run `{}`",
+                "specify another snapshot, or, if this file is a complete copy of a stopped member's "
+                "`member/snap/db`, run `{}`",
                 unchecked,
             )
         raise

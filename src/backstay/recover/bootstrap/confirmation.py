@@ -65,37 +65,41 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
     newest = max(member.revision for member in serving)
     first = _all_hosts_first(facts)
     stop_them = (
-        f"run `{_vote_here(facts)}` on each of the other hosts. That command stops etcd there, and prints a --seen option. Then "
-        "repeat your command here, with the option of each host"
+        f"run `{_vote_here(facts)}` on each of the other hosts, which stops etcd there and prints a --seen option. "
+        "Then rerun your command here with the --seen option from each host"
     )
     if newest == FIRST_REVISION < facts.source.revision:
         raise errors.ClusterHealthy(
-            f"etcd runs again on {', '.join(names)}, but with less data than you want to recover",
+            f"etcd is running again on {', '.join(names)}, but it has less data than the recovery source",
             where=url,
-            why="etcd there has never had a key: the disks of these hosts were emptied, and etcd then created a new cluster",
+            why="that cluster has never stored a key: etcd created it after the disks of these hosts were wiped",
             next_step=f"{first}{stop_them}",
         )
-    why = "etcd there answers requests that need a majority of the members"
+    why = "etcd on these hosts is serving requests that require quorum"
     if 0 < newest < facts.source.revision:
-        why += f"; but it is at revision {newest} instead of {facts.source.revision}, so it was emptied, or one side was restored"
+        why += (
+            f"; however, it is at revision {newest} instead of {facts.source.revision}, so either its data was wiped "
+            "or one side was restored"
+        )
     founder = options(
         "--founder", sorted(hex_id(member.id) for member in serving[0].lists)[:1] if facts.voter.founder else []
     )
     join = suggest(OWN, "sudo backstay recover --join {}{}", url, founder)
     ways = (
-        f"(1) To keep the data of that cluster, let this host join it: `{join}`. "
-        f"(2) To replace the data of all hosts, and lose the writes that only they have, first {stop_them}"
+        f"(1) To keep that cluster's data, join this host to it: `{join}`. (2) To replace the data on all hosts and "
+        f"lose the writes that exist only there, first {stop_them}"
     )
     if all(_is_in_own_cluster(facts, member) for member in serving):
         ways += (
             ". (3) If you want the older data but cannot run commands on the other hosts, add "
-            f"`{fragment('--cluster-name {}', facts.cluster_name)}` to your command. That removes those hosts from the cluster"
+            f"`{fragment('--cluster-name {}', facts.cluster_name)}` to your command, which removes those hosts from "
+            "the cluster"
         )
     raise errors.ClusterHealthy(
-        f"backstay does not create a new cluster, because the cluster still works on {', '.join(names)}",
+        f"refusing to create a new cluster because the existing cluster is still available on {', '.join(names)}",
         where=url,
         why=why,
-        next_step=f"{first}choose one way. {ways}",
+        next_step=f"{first}choose one of these options. {ways}",
     )
 
 
@@ -110,14 +114,13 @@ def _refuse_running(facts: RecoverFacts) -> None:
     if facts.running:
         names = ", ".join(member.name for member in facts.running)
         raise errors.MembersRunning(
-            f"members of the old cluster still run: {names}",
+            f"members of the old cluster are still running: {names}",
             where=join_url_of(facts.running[0]),
-            next_step=f"{_all_hosts_first(facts)}run `{_vote_here(facts)}` on each host that has lost its data, and only then on "
-            "each of these hosts. That stops etcd there, and prints a --seen option. "
-            "Then repeat your command here, and add each printed option. With these options, backstay checks whether one of the "
-            "hosts has newer data. If you cannot stop etcd there, you can skip these hosts with "
-            f"`{fragment('--cluster-name {}', facts.cluster_name)}`. The new cluster then lacks all writes that only "
-            "those hosts have",
+            next_step=f"{_all_hosts_first(facts)}run `{_vote_here(facts)}` first on each host that has lost its data, "
+            "then on each of the running members. This stops etcd and prints a --seen option. Rerun your command "
+            "here with all of these options, so that backstay can check whether another host has newer data. If you "
+            f"cannot stop etcd on those hosts, skip them with `{fragment('--cluster-name {}', facts.cluster_name)}`; "
+            "any writes that exist only there will be lost",
         )
 
 
@@ -125,9 +128,9 @@ def _refuse_unknown(facts: RecoverFacts, gone: tuple[str, ...]) -> None:
     names = [name_of(member) for member in facts.old.others]
     if unknown := [name for name in gone if name not in names]:
         raise errors.Usage(
-            f"the cluster has no other member with the name `{unknown[0]}`",
+            f"the cluster has no other member named `{unknown[0]}`",
             where="--gone",
-            why=f"the names of the other members are: {', '.join(names) or 'none'}",
+            why=f"the other members are: {', '.join(names) or 'none'}",
         )
 
 
@@ -142,13 +145,13 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
     reasons = [_why_not_counted(facts, votes[name]) for name in missing if name in votes]
     if facts.voter.is_open and any(vote.founder == facts.voter.name for vote in facts.votes):
         reasons.append(
-            "`backstay recover --stand-by` was run on this host without --for, so this host needs a --seen option from "
+            "`backstay recover --stand-by` was run on this host without --for, so a --seen option is required from "
             "every other host"
         )
     raise errors.MembersUnaccounted(
-        f"cannot create a new cluster, because etcd on {', '.join(missing)} could start again and continue the old cluster",
+        f"cannot create a new cluster because etcd on {', '.join(missing)} could restart and bring the old cluster back",
         where=facts.cluster_name,
-        why="; ".join(reasons) or "then there would be two clusters with different data",
+        why="; ".join(reasons) or "this would result in two clusters with different data (split brain)",
         next_step=f"{_all_hosts_first(facts)}{_vote_commands(facts, missing, gone)}",
     )
 
@@ -156,15 +159,21 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
 def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
     """The reason why the vote of a host does not count."""
     if vote.has_founded:
-        return f"{vote.host} already belongs to a newer cluster than the data of this host"
+        return f"{vote.host} already belongs to a cluster that is newer than this host's data"
     if vote.founder not in ("", facts.voter.name):
-        return f"{vote.host} waits until {vote.founder} creates the new cluster"
+        return f"{vote.host} is waiting for {vote.founder} to create the new cluster"
     if vote.at <= facts.voter.voted_at:
-        return f"the line that {vote.host} printed is no longer valid: this host has a recovery or `--stand-by` with a later time"
+        return (
+            f"the --seen line from {vote.host} is no longer valid because a recovery or `--stand-by` was started on "
+            "this host after it was printed"
+        )
     if vote.at and abs(facts.now - vote.at) > VALID_SECONDS:
         printed = datetime.fromtimestamp(vote.at, UTC)
-        return f"{vote.host} printed its line at {printed:%H:%M} UTC, and a line is only valid for {VALID_SECONDS // 60} minutes"
-    return f"`--stand-by` was run on {vote.host} without --for, so etcd may start there again"
+        return (
+            f"the --seen line from {vote.host} has expired: it was printed at {printed:%H:%M} UTC and is valid for "
+            f"only {VALID_SECONDS // 60} minutes"
+        )
+    return f"`--stand-by` was run on {vote.host} without --for, so etcd could still be restarted there"
 
 
 def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]) -> str:
@@ -174,19 +183,19 @@ def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]
     ]
     first = min(equal, key=lambda line: line.log.owner.node_id, default=None) if facts.adopts_log else None
     if first is not None and first.founder != facts.voter.name and first.log.owner.node_id < facts.old.own.id:
-        return f"create the new cluster on {first.name}, which has the same data and a lower member id: {_vote_for(first.name)}"
+        return f"create the new cluster on {first.name}, which has the same data and a lower member ID: {_vote_for(first.name)}"
     vote, enough = _vote_here(facts), ""
     if len(missing) > 1 and not facts.voter.is_open:
-        enough = " (together with this host, more than half of the members are enough)"
+        enough = " (a majority of the members, including this host, is enough)"
     clocks = ""
     if any(given.host in missing and given.at <= facts.voter.voted_at for given in facts.votes):
         clocks = advice(
-            ". If a clock is or was wrong, first run `sudo backstay recover --look` here, and add its line to the command for the "
-            "other hosts, with --seen: their lines then get a later time"
+            ". If a host's clock is or was wrong, first run `sudo backstay recover --look` here and pass its output "
+            "to the other hosts with --seen, so that their lines get a later timestamp"
         )
     return (
-        f"run `{vote}` on {', '.join(missing)}{enough}, then start the recovery on this host again, with the --seen option that "
-        f"was printed there; for a host that is lost for good, add {options('--gone', missing).strip()}{clocks}"
+        f"run `{vote}` on {', '.join(missing)}{enough}, then rerun the recovery on this host with the --seen option "
+        f"printed there; if a host is permanently lost, add {options('--gone', missing).strip()}{clocks}"
     )
 
 
@@ -203,8 +212,8 @@ def _vote_for(founder: str) -> str:
     """The commands by which another host founds the cluster."""
     vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", founder)
     return advice(
-        "run `{}` here, then `sudo backstay recover --seen 'LINE'` on {}, with the "
-        "--seen option that the first command printed",
+        "run `{}` here, then run `sudo backstay recover --seen 'LINE'` on {}, using the --seen option that the first "
+        "command prints",
         vote,
         founder,
     )
@@ -217,20 +226,21 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
     if (other := _newer_member(state, Request(source=source, is_named=facts.choice.is_named))) is not None:
         instead = f"{_all_hosts_first(facts)}create the new cluster on {other.name} instead. To do that, {_vote_for(other.name)}"
         if source.log is None and other.data is Data.WHOLE and has_log_of(state.members[0], other):
-            instead = "this host has that data too: to recover it, leave out --from and --at"
+            instead = "this host also has the newer data: to recover it, omit --from and --at"
         return errors.DirectoryOutdone(
-            f"the data on {other.name} is newer than the data that you want to recover",
+            f"the data on {other.name} is newer than the recovery source",
             where=other.name,
             why=_why_newer(other, source),
-            next_step=f"{instead}. If you really want the older data, confirm that with {confirm}",
+            next_step=f"{instead}. To recover the older data anyway, confirm with {confirm}",
         )
     if others := with_other_history(state, source):
         return errors.DirectoryOutdone(
-            f"the data to recover contradicts the data of {', '.join(member.name for member in others)}",
+            f"the recovery source conflicts with the data on {', '.join(member.name for member in others)}",
             where=facts.source.description,
-            why="one of these copies is damaged, or its disk was emptied or restored, and backstay cannot find out which copy",
+            why="one side is corrupt, or its disk was wiped or restored, and backstay cannot determine which",
             next_step=advice(
-                "compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the right data, and add {}",
+                "compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the correct "
+                "source and add {}",
                 confirm,
             ),
         )
@@ -255,11 +265,9 @@ def _newer_member(state: ClusterState, request: Request) -> MemberState | None:
 def _why_newer(other: MemberState, source: Source) -> str:
     if source.log is not None:
         return (
-            f"the last raft entry on {other.name} has (term, index) {tuple(other.log.last)}, and the last one in the data to "
-            f"recover has {tuple(source.log.last)}"
+            f"the last Raft entry (term, index) is {tuple(other.log.last)} on {other.name} but "
+            f"{tuple(source.log.last)} in the recovery source"
         )
     if other.data is Data.WHOLE:
-        return (
-            f"{other.name} has revision {other.revision}, and the snapshot only revision {source.fingerprint.revision}"
-        )
-    return f"the log on {other.name} may have writes that the backup lacks"
+        return f"{other.name} is at revision {other.revision}, but the snapshot is only at revision {source.fingerprint.revision}"
+    return f"the WAL on {other.name} may contain writes that are not in the backup"

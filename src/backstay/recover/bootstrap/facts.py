@@ -183,7 +183,7 @@ def gather_facts(
         _refuse_running(found, host, clock, options.choice)
     choice, agreement = _examine_source(local, own, options, progress)
 
-    progress.begin("asking the members", None)
+    progress.begin("querying the members", None)
     old, health = _ask_members(found, choice, options, clock)
     if old.others:
         refuse_manual_member(found.etcd)
@@ -298,9 +298,7 @@ def _not_stopped_first(old: OldCluster, options: RecoverOptions) -> OldCluster:
 def _describe_cluster(health: Maybe[EndpointHealth | None], old: OldCluster) -> str:
     why_healthy = _describe_health(health)
     if why_healthy and old.was_emptied:
-        why_healthy += (
-            "; but this cluster has less history than the snapshot: etcd created it after the disk had been emptied"
-        )
+        why_healthy += "; however, this cluster has less history than the snapshot because etcd created it after the disk was wiped"
     return why_healthy
 
 
@@ -320,34 +318,34 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
     health = _health(found.etcd, found.data_directory, clock)
     if isinstance(health, Unknown):
         raise errors.ClusterHealthy(
-            f"it is unknown whether the cluster of `{found.cluster_name}` is healthy, so backstay has not stopped it",
+            f"cannot determine whether the cluster of `{found.cluster_name}` is healthy, so it was not stopped",
             where=found.etcd.endpoint,
             why=_describe_health(health),
             next_step=advice(
-                "give credentials that etcd accepts (--cacert, --cert and --key, or --user), or run `sudo backstay doctor`"
+                "provide valid etcd credentials (--cacert, --cert and --key, or --user), or run `sudo backstay doctor`"
             ),
         )
     if health is None or (health.alarms and len(choice.facts.members) <= 1):
         return  # a recovery ends the alarm of a single member, if the guard allows it
     if refusal := refusal_of(health) or why_api_server_unready(found, host, clock):
         raise errors.ClusterHealthy(
-            f"there is nothing to recover: the cluster of `{found.cluster_name}` serves, but {refusal}",
+            f"nothing to recover: the cluster of `{found.cluster_name}` is available, but {refusal}",
             where=found.etcd.endpoint,
             why=choice.why_not_newest,
-            next_step=advice("run `sudo backstay doctor`. To return to other data, specify it with --from or --at"),
+            next_step=advice("run `sudo backstay doctor`. To restore different data, specify it with --from or --at"),
         )
     if choice.unread_storage is not None and not choice.is_named:
         raise choice.unread_storage.error(ETCD_SERVES)
-    data = "this data already" if choice.is_named or choice.why_not_newest else "the newest data"
+    data = "this data" if choice.is_named or choice.why_not_newest else "the latest data"
     raise errors.ClusterHealthy(
-        f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has {data}",
+        f"nothing to recover: the cluster of `{found.cluster_name}` is healthy and already has {data}",
         where=found.etcd.endpoint,
         why="; but ".join(filter(None, (_describe_health(health), choice.why_not_newest))),
         next_step=advice(
-            "to return to other data, specify it with --from or --at. To keep this data after a loss, make a backup, "
-            "and remove the hold that `backstay status` then names"
+            "to restore different data, specify it with --from or --at. To keep the current data after a data loss, "
+            "take a backup, then release the hold that `backstay status` reports"
         )
-        + (". To compare the backups that need a key, add --identity" if choice.needs_key else ""),
+        + (". To include the encrypted backups in the comparison, add --identity" if choice.needs_key else ""),
     )
 
 
@@ -370,14 +368,14 @@ def _refuse_running(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
         return  # etcd has crashed again
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", found.cluster_name)
     raise errors.DirectoryInUse(
-        f"cannot recover from `{found.data_directory}` while etcd uses this directory",
+        f"cannot recover from `{found.data_directory}` while etcd is using this directory",
         where=str(found.data_directory),
-        why=healthy or "etcd runs, but is not healthy: it has no quorum, or is still starting",
-        next_step="no data is lost, so no recovery is needed; to return to older data, specify a backup with --from FILE"
+        why=healthy or "etcd is running but unhealthy: it has no quorum or is still starting",
+        next_step="no data has been lost, so no recovery is needed; to restore older data, specify a backup with --from FILE"
         if healthy
         else advice(
-            "{}if `sudo backstay doctor` shows no better way, stop the control plane of this host with `{}`, then start "
-            "the recovery again. If other hosts have lost their data, run that command there first",
+            "{}unless `sudo backstay doctor` suggests a better fix, stop the control plane on this host with `{}`, "
+            "then rerun the recovery. If other hosts have lost their data, run that command on them first",
             all_hosts_first(stored(found.data_directory).members),
             stand_by,
         ),
@@ -391,10 +389,10 @@ def _why_healthy(etcd: Installation, data_directory: Path, clock: Clock) -> str:
 
 def _describe_health(health: Maybe[EndpointHealth | None]) -> str:
     if isinstance(health, Unknown):
-        return f"etcd runs, but its health cannot be checked: {health.why}"
+        return f"etcd is running, but its health cannot be checked: {health.why}"
     if health is None:
         return ""
-    return refusal_of(health) or "etcd answers reads"
+    return refusal_of(health) or "etcd is serving read requests"
 
 
 def _health(etcd: Installation, data_directory: Path, clock: Clock) -> Maybe[EndpointHealth | None]:
@@ -466,11 +464,11 @@ def refuse_healthy(facts: RecoverFacts, cluster_name: str) -> None:
     """Raise `ClusterHealthy` if the cluster is healthy and the user has not typed its name."""
     if not facts.is_healthy or cluster_name == facts.cluster_name:
         return
-    typed = f"`{cluster_name}` is not the --name of the etcd on this host; " if cluster_name else ""
-    repair = advice("`sudo backstay doctor` repairs that, or says how; ") if facts.has_alarm else ""
-    what = f"the cluster of `{facts.cluster_name}` {'still serves' if facts.has_alarm else 'is healthy'}"
+    typed = f"`{cluster_name}` does not match the --name of the etcd member on this host; " if cluster_name else ""
+    repair = advice("run `sudo backstay doctor` to fix this or to get instructions; ") if facts.has_alarm else ""
+    what = f"the cluster of `{facts.cluster_name}` {'is still available' if facts.has_alarm else 'is healthy'}"
     if facts.choice.own_data is Data.NONE or facts.old.was_emptied:
-        what = f"etcd on `{facts.cluster_name}` serves a new cluster"
+        what = f"etcd on `{facts.cluster_name}` is running as a new cluster"
     raise errors.ClusterHealthy(
         what,
         where=facts.etcd.endpoint,

@@ -21,12 +21,12 @@ def refuse_later_writes(work: Work[RecoverPlan]) -> None:
     if not is_overtaken:
         return
     raise errors.RecoveryOvertaken(
-        "etcd's data has changed in the meantime, so it was not replaced",
+        "etcd's data has changed since the recovery was planned, so it was not replaced",
         where=str(plan.data_directory),
-        why="it has writes that the plan of this recovery has not shown",
+        why="it contains writes that were not shown in the recovery plan",
         next_step=advice(
-            "end this recovery with `sudo backstay recover --rollback`, which keeps these writes. Then recover again, if "
-            "that is still needed"
+            "cancel this recovery with `sudo backstay recover --rollback`, which keeps these writes, then start a "
+            "new recovery if you still need one"
         ),
     )
 

@@ -19,7 +19,7 @@ from backstay.sources.stored import StoredSource
 
 LISTED = 20
 """How many keys of each kind are listed; all are counted."""
-_ANOTHER_CLUSTER = "it may be from an etcd that started on an emptied disk, or from another cluster"
+_ANOTHER_CLUSTER = "it may come from another cluster, or from an etcd that was started on a wiped disk"
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +75,10 @@ def find_loss(
             open_directory(old_directory, wal_directory=old_log, database_alone=True) as now,
         ):
             if now.revision < then.revision:  # no need to read every record of both
-                why = f"the old data ends at revision {now.revision}, before the snapshot: a member that lagged, or an emptied disk"
+                why = (
+                    f"the old data ends at revision {now.revision}, before the snapshot, so either the member was "
+                    "lagging or its disk was wiped"
+                )
                 return unknown(why, old_directory)
             old, restored = fingerprint_of(now), fingerprint_of(then)
             if why := _why_not_later(old, restored):
@@ -102,9 +105,9 @@ def _why_not_later(old: Fingerprint, snapshot: Fingerprint) -> str:
         case Relation.SAME | Relation.AHEAD:
             return ""
         case Relation.UNKNOWN:
-            return f"the old data has no record in common with the snapshot: {_ANOTHER_CLUSTER}"
+            return f"the old data has no records in common with the snapshot: {_ANOTHER_CLUSTER}"
         case _:
-            return f"the old data has another history than the snapshot: {_ANOTHER_CLUSTER}"
+            return f"the history of the old data differs from the snapshot: {_ANOTHER_CLUSTER}"
 
 
 def _compare(then: StoredSource, now: StoredSource, old_directory: Path) -> Loss:

@@ -81,9 +81,9 @@ def check(work: Work[RecoverPlan]) -> Result:
     disk = work.host.disk(plan.data_target)
     if work.built is None and disk is not None and disk.available < needed_bytes(plan.snapshot_size, plan.local):
         raise errors.TargetFull(
-            f"the disk has too little free space for the restored data in `{plan.data_target}`",
+            f"not enough disk space for the restored data in `{plan.data_target}`",
             where=disk.mount_point,
-            next_step="make room on this disk, but do not delete or move etcd's files",
+            next_step="free up space on this disk without deleting or moving etcd's files",
         )
     return {}
 
@@ -194,12 +194,12 @@ def _is_fixed(local: LocalSource, plan: RecoverPlan) -> bool:
 
 def _missing(plan: RecoverPlan) -> errors.BackstayError:
     return errors.SourceNotFound(
-        f"somebody has deleted or moved `{plan.snapshot}`, the data to recover from",
+        f"the recovery source `{plan.snapshot}` has been deleted or moved",
         where=str(plan.snapshot),
         next_step="copy the data back to this path",
     )
 
 
 def _changed(plan: RecoverPlan, why: str) -> errors.BackstayError:
-    what = "the snapshot has changed since it was examined"
+    what = "the snapshot has changed since it was inspected"
     return errors.SourceChanged(what, where=str(plan.snapshot), why=why)

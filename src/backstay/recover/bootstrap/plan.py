@@ -112,7 +112,7 @@ class RecoverPlan(new_host.InstallingPlan):
     source: str = ""
     sources: tuple[SourceRow, ...] = ()
     rolled_with: Path | None = None
-    why_incomplete: str = "an earlier release of backstay has planned this recovery"
+    why_incomplete: str = "this recovery was planned by an earlier version of backstay"
     why_others_unknown: str = ""
     lasting_keys: int = 0
     is_of_kubernetes: bool = True
@@ -284,9 +284,7 @@ def _with_pki(steps: list[PlannedStep], pki: PkiAction) -> list[PlannedStep]:
     """The keys change while nothing runs."""
     if pki is not PkiAction.RESTORE:
         return steps
-    title = (
-        "restore the saved CAs, certificates, kubeconfigs and flags, keep the replaced files, and restart the kubelet"
-    )
+    title = "restore the saved CAs, certificates, kubeconfigs and flags (keeping the replaced files), then restart the kubelet"
     before = [step.name for step in steps].index("exchange")
     return [*steps[:before], PlannedStep("pki", title, 1.0), *steps[before:]]
 
@@ -358,15 +356,19 @@ def can_be_guarded(facts: HostFacts) -> bool:
 
 def guard_step(facts: HostFacts) -> PlannedStep:
     """The step that prevents etcd on this host from founding a new cluster if its disk is empty."""
-    where = f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in the settings of {facts.etcd.unit}"
-    return PlannedStep("seal", f"add a setting {where}, so that etcd never creates a new cluster on an empty disk", 1.0)
+    where = (
+        f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in the configuration of {facts.etcd.unit}"
+    )
+    return PlannedStep(
+        "seal", f"add a setting {where} to prevent etcd from creating a new cluster on an empty disk", 1.0
+    )
 
 
 def exchange_title(exchanges: Sequence[DirectoryExchange], adjective: str) -> str:
     """The step that puts the new data in place, for the plan."""
     renames = (one for exchange in exchanges for one in exchange.renames)
     return "move " + "; ".join(
-        f"{one.live} to {one.kept}, and the {adjective} directory into its place" for one in renames
+        f"{one.live} to {one.kept} and replace it with the {adjective} directory" for one in renames
     )
 
 
@@ -384,24 +386,25 @@ def _why_offline(facts: RecoverFacts, options: RecoverOptions) -> str:
         raise errors.TargetUnwritable(
             f"`{facts.disk.mount_point}` is mounted read-only, so backstay cannot restore data there",
             where=str(facts.data_directory),
-            next_step="look for disk errors with `dmesg`, mount the file system with write access, then run the same command again",
+            next_step="check `dmesg` for disk errors, remount the file system read-write, then rerun the command",
         )
     if facts.disk is not None and facts.disk.available < needed:
         raise errors.TargetFull(
-            f"the disk of `{facts.data_directory}` has too little free space for the restored data",
+            f"not enough disk space for the restored data on the file system of `{facts.data_directory}`",
             where=facts.disk.mount_point,
-            why=f"{size_text(needed)} are needed, but only {size_text(facts.disk.available)} are free",
-            next_step="make room on this disk: for example, move old backups to another disk, or remove container images that "
-            "you can download again. Do not delete any file of etcd, not even an old .wal file. Then run the same command again",
+            why=f"{size_text(needed)} required, but only {size_text(facts.disk.available)} available",
+            next_step="free up disk space, for example by moving old backups to another disk or removing container "
+            "images that you can pull again, then rerun the command. Do not delete any etcd files, including old "
+            ".wal files",
         )
     if options.program is None:
-        return "no etcd program was found on this host (specify one with --etcd)"
+        return "no etcd binary was found on this host (specify one with --etcd)"
     if (
         not options.is_drilled
         and facts.disk is not None
         and facts.disk.available < 2 * (facts.source.file_size + LOG_BYTES)
     ):
-        return "the disk has too little free space for that copy"
+        return "there is not enough disk space for the copy"
     return ""
 
 
@@ -418,26 +421,29 @@ def _steps(
     serving = times.start + times.compare
     names = [component.name for component in facts.components]
     check = PlannedStep(
-        "check", f"check that {restore.source} is unchanged and that there is room for it", _RENAME_SECONDS
+        "check", f"check that {restore.source} is unchanged and that there is enough disk space", _RENAME_SECONDS
     )
     is_k0s = facts.etcd.unit == K0S_UNIT
     stop = PlannedStep("stop", stop_title(facts, aside), _K0S_STOP_SECONDS if is_k0s else _STOP_SECONDS)
     steps = [
         PlannedStep(
             "restore",
-            f"restore into {exchanges[0].restored} (revision {restore.revision_before} raised to {restore.revision_after})",
+            f"restore into {exchanges[0].restored} (revision bumped from {restore.revision_before} to "
+            f"{restore.revision_after})",
             times.restore,
         ),
     ]
     if program is None:
         steps.append(
-            PlannedStep("prove", "prove the restored directory offline: structure, records, HashKV", _RENAME_SECONDS)
+            PlannedStep(
+                "prove", "verify the restored directory offline (structure, records and HashKV)", _RENAME_SECONDS
+            )
         )
     elif is_drilled:
-        what = f"check that these are the bytes which {program.title} has served in a drill"
+        what = f"check that the data is identical to what {program.title} served in an earlier restore test"
         steps.append(PlannedStep("prove", what, _RENAME_SECONDS))
     else:
-        what = f"start {program.title} on a copy, on private ports, and compare revision, HashKV and keys"
+        what = f"start {program.title} on a copy of the data, using private ports, and compare the revision, HashKV and keys"
         steps.append(PlannedStep("prove", what, serving))
     # Restore while everything still runs, so that a failure stops nothing. If etcd writes to the source, stop it first.
     steps = [check, stop, *steps] if facts.is_source_in_use else [check, *steps, stop]
@@ -447,7 +453,9 @@ def _steps(
     if facts.old.joining and can_be_guarded(facts):
         steps.append(guard_step(facts))
     seconds = _START_SECONDS + (serving if is_drilled else times.start)
-    steps.append(PlannedStep(ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves this data", seconds))
+    steps.append(
+        PlannedStep(ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves the restored data", seconds)
+    )
     if API_SERVER in names:
         where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"
         seconds = _K0S_API_SERVER_SECONDS if is_k0s else _API_SERVER_SECONDS
@@ -462,33 +470,33 @@ def _situation(facts: RecoverFacts, options: RecoverOptions) -> str:
     if options.new_files is not None:
         return _situation_without_control_plane(facts)
     if facts.is_reinstalled:
-        return f"the host {name} was installed again, and its etcd has a new cluster"
+        return f"host {name} was reinstalled, and its etcd created a new cluster"
     if facts.is_database_removed:
-        return f"etcd on {name} runs, but its database is no longer in its data directory"
+        return f"etcd on {name} is running, but its database is missing from the data directory"
     if facts.is_healthy:
-        return f"etcd on {name} runs, " + (
-            "but is empty" if data is Data.NONE else "and this recovery replaces its data"
+        return f"etcd on {name} is running, " + (
+            "but it is empty" if data is Data.NONE else "and this recovery will replace its data"
         )
-    sentences = {Data.DAMAGED: f"the data of {name} is damaged", Data.NONE: f"etcd on {name} has no data"}
-    return sentences.get(data, f"etcd on {name} does not serve")
+    sentences = {Data.DAMAGED: f"the etcd data on {name} is corrupt", Data.NONE: f"etcd on {name} has no data"}
+    return sentences.get(data, f"etcd on {name} is not serving requests")
 
 
 def _situation_without_control_plane(facts: RecoverFacts) -> str:
-    data = {Data.NONE: "and there is no etcd data", Data.DAMAGED: "and etcd's data is damaged"}
-    condition = data.get(facts.choice.own_data, f"but etcd's data is still in {facts.data_directory}")
-    return f"the manifests of the control plane are missing on this host, {condition}"
+    data = {Data.NONE: "and there is no etcd data", Data.DAMAGED: "and the etcd data is corrupt"}
+    condition = data.get(facts.choice.own_data, f"but the etcd data is still in {facts.data_directory}")
+    return f"the control-plane manifests are missing on this host, {condition}"
 
 
 def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, options: RecoverOptions) -> list[str]:
     """Unless the other hosts are recovered by hand, the plan for all hosts says what happens to them."""
     notices, is_by_hand = [*facts.choice.notices, *facts.warnings], not options.is_stopped_first
     if facts.etcd.start_command and facts.etcd.process:
-        notices.append("you must stop etcd first, because it was started by hand")
+        notices.append("etcd was started manually, so you must stop it first")
     elif is_by_hand and replaces_served_data(facts):
         notices.append(
             Routine(
-                f"the cluster of `{facts.cluster_name}` serves ({facts.why_healthy}); to replace its data, you have to "
-                "type the name of this host's etcd member"
+                f"the cluster of `{facts.cluster_name}` is available ({facts.why_healthy}); to replace its data, you "
+                "must confirm by typing the name of this host's etcd member"
             )
         )
     if is_by_hand and (objection := objection_to(facts)) is not None:  # a name that is given in advance overrules it
@@ -496,42 +504,43 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
     if facts.is_database_removed and not facts.etcd.start_command:
         notices.append(
             advice(
-                "backstay cannot keep the database that etcd has open, so a rollback will not bring it back. To keep every "
-                "write, the source must be a snapshot that was saved after etcd's clients had stopped "
-                "(`sudo backstay snapshot save FILE`)"
+                "backstay cannot preserve the database that etcd has open, so a rollback will not restore it. To "
+                "keep every write, stop etcd's clients first, then save a snapshot (`sudo backstay snapshot save "
+                "FILE`) and use it as the source"
             )
         )
     if why_offline:
         notices.append(
-            Routine(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")
+            Routine(f"the restored data will be verified offline instead of by starting etcd on a copy: {why_offline}")
         )
     has_api_server = any(component.name == API_SERVER for component in facts.components)
     if facts.source.kubernetes_prefix and facts.other_api_servers:
         notices.append(
-            f"backstay does not stop the kube-apiserver that runs on this host (process {facts.other_api_servers[0]}): if it "
-            "uses this etcd, stop it first, like all API servers elsewhere, and restart them afterwards"
+            f"backstay will not stop the kube-apiserver on this host (process {facts.other_api_servers[0]}): if it "
+            "uses this etcd, stop it and the API servers on other hosts first, and restart them afterwards"
         )
     elif is_by_hand and facts.source.kubernetes_prefix and not has_api_server:
         notices.append(
-            "this host runs no API server: stop all API servers elsewhere first, and restart them afterwards"
+            "no API server is running on this host: stop the API servers on other hosts first, and restart them afterwards"
         )
     if facts.etcd.unit == K0S_UNIT and facts.choice.why_incomplete:
         notices.append(
-            "k0s applies the files in its directory `manifests` as they are now: if somebody has removed a file or an object "
-            "there by mistake, put it back first, or k0s deletes its objects again"
+            "k0s applies the current contents of its `manifests` directory: if a file or object was removed from it "
+            "by mistake, restore that first, or k0s will delete the objects again"
         )
     if facts.old.joining and is_by_hand:
         notices += _of_others(facts, _gone(facts, options))
     if facts.rivals:
         listed = ", ".join(map(str, facts.rivals))
         notices.append(
-            f"the kubelet also runs these copies of manifests, so backstay moves them out of its directory for good: {listed}"
+            "the kubelet also runs these duplicate manifests, so backstay will permanently move them out of the "
+            f"manifest directory: {listed}"
         )
     if is_by_hand and facts.choice.is_named and facts.other_directories:
         listed = ", ".join(map(str, facts.other_directories))
         notices.append(
             Routine(
-                f"there are other data directories beside the one of etcd, which this recovery does not use: {listed}"
+                f"this recovery does not use these other data directories, which were found next to etcd's: {listed}"
             )
         )
     notices += restore.notices
@@ -542,27 +551,35 @@ def _of_others(facts: RecoverFacts, gone: tuple[str, ...]) -> Iterator[str]:
     names = ", ".join(name_of(member) for member in facts.old.joining)
     if expected := ", ".join(name_of(member) for member in facts.old.joining if name_of(member) not in gone):
         yield Routine(
-            f"the new cluster begins with this host alone: until {expected} have joined, everything depends on this disk; the "
-            "command with which they join is at the end of the report"
+            f"the new cluster starts with this host as its only member and depends on this one disk until {expected} "
+            "have joined; the join command is shown at the end of the report"
         )
     source = source_of(facts)
     compared, voters = count_compared_logs(state_of(facts), source)
     if facts.adopts_log and not overlaps_every_majority(compared, voters, source):
         yield advice(
-            "only the data of {} of {} members was compared: writes that only the others have will "
-            "be lost; to prevent that, run `backstay recover --look` on each host whose disk is intact, and add each "
-            "line that was printed to this command, with --seen",
+            "only {} of {} members were compared, so writes that exist only on the others will be lost; to prevent "
+            "this, run `backstay recover --look` on each host whose disk is intact, and pass each printed line to "
+            "this command with --seen",
             compared,
             voters,
         )
     if facts.running:
         running = ", ".join(member.name for member in facts.running)
-        yield f"these members still run, and will be removed from the cluster with all their writes since the snapshot: {running}"
+        yield (
+            "these members are still running and will be removed from the cluster, losing all their writes since the "
+            f"snapshot: {running}"
+        )
     if facts.cluster.fence is None:
-        why = "no log has the id of the old cluster"
+        why = "the old cluster ID was not found in any WAL"
         if not ignores_strangers(facts.etcd.version):
-            why = f"etcd {facts.etcd.version or 'of an unknown release'} does not ignore messages for other members"
-        yield f"never start etcd with the old data on {names}: it would not notice that it was removed from the cluster ({why})"
+            why = (
+                f"etcd {facts.etcd.version or '(version unknown)'} does not ignore messages addressed to other members"
+            )
+        yield (
+            f"never start etcd with the old data on {names}: it would not detect that it has been removed from the "
+            f"cluster ({why})"
+        )
 
 
 def cluster_of(plan: RecoverPlan) -> snapshot_restore.NewCluster:

@@ -92,17 +92,17 @@ class RollbackReport:
 def reminders_after_loss(*, is_of_kubernetes: bool, is_k0s: bool = False) -> tuple[str, ...]:
     """Without a loss, no client has cached anything that etcd lacks, and its watches start again by themselves."""
     if not is_of_kubernetes and not is_k0s:
-        return ("restart the programs that use this etcd: they may have cached data that it no longer has",)
+        return ("restart the clients of this etcd, because they may have cached data that no longer exists",)
     nodes = f"restart the kubelet on every node: `{suggest(ROUTINE, 'sudo systemctl restart kubelet')}`"
     if is_k0s:
         nodes = f"restart k0s on every worker: `{suggest(ROUTINE, 'sudo systemctl restart k0sworker')}`"
-    return (nodes, "restart kube-proxy, the CNI and operators, unless they relist by themselves")
+    return (nodes, "restart kube-proxy, the CNI and operators, unless they relist automatically")
 
 
 def report(work: Work[RecoverPlan]) -> RecoverReport:
     """Make the report from the journal, so that it is the same after a resume."""
     plan, journal = work.plan, work.journal
-    work.progress.begin("looking at what was lost", None)
+    work.progress.begin("checking for lost data", None)
     prediction = steps.prediction(journal)
     last = API_SERVER if plan.component(API_SERVER) is not None else ETCD
     ready = journal.ended("exchange" if plan.start_command else last)
@@ -117,7 +117,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     kept = tuple(exchanged.get("kept", ()))
     aside = plan.aside
     copies = (
-        [f"copies of manifests were moved away, because the kubelet would run them too: {aside}"]
+        [f"duplicate manifests were moved aside so that the kubelet does not run them: {aside}"]
         if file_status.is_dir(aside) and any(aside.iterdir())
         else []
     )
@@ -130,9 +130,15 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     reminders = reminders_after_loss(is_of_kubernetes=plan.is_of_kubernetes, is_k0s=is_k0s) if why_incomplete else ()
     row = plan.sources[0] if plan.sources and plan.why_incomplete else None
     unread = [
-        f"{place.name} was not read: {place.problem}" for place in plan.sources if place.kind == Kind.LOCATION.value
+        f"{place.name} could not be read: {place.problem}"
+        for place in plan.sources
+        if place.kind == Kind.LOCATION.value
     ]
-    notes += [f"more may be lost: {plan.why_others_unknown}"] if plan.why_others_unknown and not plan.adopts_log else []
+    notes += (
+        [f"more data may have been lost: {plan.why_others_unknown}"]
+        if plan.why_others_unknown and not plan.adopts_log
+        else []
+    )
     notes += unread if why_incomplete else []
     built_seconds = restored.get("built_seconds", 0.0)
     seconds = dict(journal.seconds())
@@ -184,7 +190,7 @@ def _left_by_killed_commands(plan: RecoverPlan) -> list[str]:
     own = staging_beside(plan.data_target, plan.id)
     left = sorted(set(file_status.glob(own.parent, own.name.replace(plan.id, "*T*Z"))) - {own})
     return [
-        f"an earlier recovery has left an unencrypted copy of its source; when all is well, remove it: {path}"
+        f"an earlier recovery left an unencrypted copy of its source; delete it once the cluster is healthy: {path}"
         for path in left
     ]
 
@@ -194,9 +200,11 @@ def _loss(plan: RecoverPlan, why_incomplete: str, unpacking: Unpacking | None) -
     if not file_status.exists(first.kept):
         return unknown("there was no old data", None)
     if not any(file_status.glob(first.kept, "**/*.wal")) and plan.log_directory is None:
-        return unknown("the old data has no log", first.kept)  # an etcd that found no data leaves an empty database
+        return unknown("the old data has no WAL", first.kept)  # an etcd that found no data leaves an empty database
     if plan.is_built:
-        return unknown("when the plan was made, the old data was missing, or was an empty cluster", first.kept)
+        return unknown(
+            "the old data was missing or belonged to an empty cluster when the recovery was planned", first.kept
+        )
     if plan.rolled_with is not None or plan.local.reads_log_of(plan.own) or plan.snapshot == plan.own.database:
         # The source has everything that can be read in the old data, so a comparison would show nothing.
         return unknown(why_incomplete, first.kept) if why_incomplete else nothing(first.kept)

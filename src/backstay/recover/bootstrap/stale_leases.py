@@ -35,15 +35,15 @@ def lease_notices(source: SourceFacts, stale_ttl: int, *, is_complete: bool, kee
     stale = [group for group in source.lease_groups if group.ttl <= stale_ttl]
     others = [group for group in source.lease_groups if group.ttl > stale_ttl]
     if stale and keeps_all:
-        yield f"keeps {describe_leases(stale)}: a lock among them returns to its owner at the time of the source"
+        yield f"keeps {describe_leases(stale)}: any lock among them reverts to the owner that held it in the source"
     elif stale:
         yield (
-            f"drops {describe_leases(stale)}, so that no lock returns to an earlier owner. Running programs create such keys "
-            "again; `--lease keep` keeps them"
+            f"drops {describe_leases(stale)} so that locks do not revert to earlier owners. Running clients will "
+            "recreate these keys; to keep them, use `--lease keep`"
         )
     if others:
         yield Routine(
-            f"keeps {describe_leases(others)}: the TTL is {span_text(timedelta(seconds=others[0].ttl))} or longer"
+            f"keeps {describe_leases(others)}, whose TTL is {span_text(timedelta(seconds=others[0].ttl))} or longer"
         )
 
 
@@ -51,7 +51,7 @@ def foreign_lease_notices(keys: Sequence[str], *, is_complete: bool) -> Iterator
     """The warning for an etcd that Kubernetes shares with other programs. `keys` are the keys of theirs that have leases."""
     if keys and not is_complete:
         yield (
-            f"keeps all leases, because the data is that of Kubernetes, and with them {counted(len(keys), 'key')} of other "
-            f"programs ({list_keys(keys, len(keys))}): a lock among them returns to its owner at the time of the source. Stop "
-            "these programs first, and start them only after their locks have expired"
+            f"keeps all leases because this is Kubernetes data. This includes {counted(len(keys), 'key')} from other "
+            f"applications ({list_keys(keys, len(keys))}), and any lock among them reverts to the owner that held it "
+            "in the source. Stop these applications first, and restart them only after their locks have expired"
         )

@@ -40,10 +40,10 @@ def prove(work: Work[RecoverPlan]) -> Result:
             "proof": "offline",
             "comparisons": [],
             "notes": [
-                "backstay checked the restored data (structure, records and HashKV) without starting an etcd program on a copy"
+                "the restored data was verified offline (structure, records and HashKV), without starting etcd on a copy"
             ],
         }
-    work.progress.begin(f"drill with {program.title}", None)
+    work.progress.begin(f"running a restore test with {program.title}", None)
     proof = verify.prove_in_quarantine(work, program, prediction(work.journal))
     if not proof.comparisons:
         return {"proof": "offline", **asdict(proof)}
@@ -56,19 +56,19 @@ def exchange(work: Work[RecoverPlan]) -> Result:
     Raises `MembersRunning` and `RecoveryOvertaken`.
     """
     plan = work.plan
-    work.progress.begin("asking the other hosts", None)
+    work.progress.begin("querying the other hosts", None)
     others = {host.url: host.name for host in plan.addresses if host.name not in plan.given_up}
     if url := first_answering(tuple(others), work.clock):
         name = others[url]
         vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", plan.cluster_name)
         raise errors.MembersRunning(
-            f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
+            f"etcd has since started on {name}, so the data on this host was not replaced",
             where=url,
-            why="if this host started etcd too, there would be two clusters with different data",
+            why="starting etcd on this host as well would result in two clusters with different data",
             next_step=advice(
-                "first find out whether somebody has already recovered the cluster elsewhere. If so, run "
-                "`sudo backstay recover --stand-by` here, and join that cluster. If not, run `{}` on {}, and then "
-                "`sudo backstay recover --resume` here",
+                "first check whether the cluster has already been recovered on another host. If so, run `sudo "
+                "backstay recover --stand-by` here and join that cluster. Otherwise, run `{}` on {}, then run `sudo "
+                "backstay recover --resume` here",
                 vote,
                 name,
             ),
@@ -83,7 +83,7 @@ def exchange(work: Work[RecoverPlan]) -> Result:
 def install_pki(work: Work[RecoverPlan]) -> Result:
     """Give the host the saved keys. Every program is stopped, so each reads them when it starts."""
     control_plane.stop_again(work)
-    work.progress.begin("putting the saved keys in place", None)
+    work.progress.begin("restoring the saved CAs and keys", None)
     work.pki.install(work.clock)
     work.pki.finish()
     return {}

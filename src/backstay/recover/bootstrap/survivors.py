@@ -141,10 +141,10 @@ def parse(line: str) -> Survivor:
         )
     except (KeyError, ValueError) as problem:
         raise errors.Usage(
-            f"`{line}` is not a complete line from `backstay recover` on another host",
+            f"`{line}` is not a complete --seen line from `backstay recover` on another host",
             where="--seen",
             why=f"the field {problem} is missing" if isinstance(problem, KeyError) else str(problem),
-            next_step="paste the whole line that `backstay recover --look` or `--stand-by` printed, in quotes",
+            next_step="paste the entire line printed by `backstay recover --look` or `--stand-by`, in quotes",
         ) from problem
 
 
@@ -233,17 +233,22 @@ def why_log_may_be_cut(directory: Path, *, may_be_restored: bool, last_index: in
         log = read_segments(directory, last, newest=copied)
         size = (directory / log.end.segment).stat().st_size if log.end is not None else 0
     except (BackstayError, OSError) as problem:
-        return f"the log cannot be read: {problem}"
+        return f"the WAL cannot be read: {problem}"
     if log.torn is not None:
-        return "the log ends with an incomplete record; if a crash caused that, etcd had not acknowledged this write"
+        return (
+            "the WAL ends with an incomplete record; if this was caused by a crash, etcd never acknowledged that write"
+        )
     if log.findings or log.end is None:
-        return "the log is damaged" + "".join(f": {finding.evidence}" for finding in log.findings[:1])
+        return "the WAL is corrupt" + "".join(f": {finding.evidence}" for finding in log.findings[:1])
     # etcd reserves space behind the last record, and gives that space back only when it begins the next file. The first file of
     # a restored directory, which has more revisions than entries, may have no reserve.
     name = parse_segment_name(log.end.segment)
     is_restored = may_be_restored and name is not None and not name.sequence and size < SEGMENT_SIZE
     if log.end.offset >= size and not is_restored:
-        return f"the log ends with {log.end.segment}: either etcd had no room for the next file, or somebody has cut the log off"
+        return (
+            f"the WAL ends with {log.end.segment}: either etcd ran out of disk space for the next segment or the WAL "
+            "was truncated"
+        )
     return ""
 
 

@@ -84,7 +84,9 @@ def compare(
         with Client(options, clock=clock) as client:
             compared = (ask if with_hash else ask_counts)(client, prediction.result, prediction.resources)
     except _WANTS_USER as problem:
-        return RecoveryProof((), (f"the server needs a user, so its content was not compared: {problem}",))
+        return RecoveryProof(
+            (), (f"the data in etcd was not compared because etcd requires authentication: {problem}",)
+        )
     differing = [answer for answer in compared if not answer.agrees]
     if differing:
         raise errors.RecoveryUnproven(
@@ -118,10 +120,10 @@ def wait_until_serving(work: Work[HostPlan]) -> None:
             except BackstayError as problem:
                 last_problem = str(problem)
     raise errors.ComponentStuck(
-        f"etcd did not answer within {timeout:.0f} s after its start",
+        f"etcd did not respond within {timeout:.0f} s of starting",
         where=work.plan.client_url,
         why=last_problem,
-        next_step="find the reason in etcd's log, and correct it",
+        next_step="check etcd's log for the cause and fix it",
     )
 
 

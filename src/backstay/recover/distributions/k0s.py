@@ -68,17 +68,19 @@ def plan(reset: Reset) -> RestoreProcedure:
     present = {} if is_reinstalled else _below(f"{controller.data_dir}/", reset.companions_of_host())
     if not any(authorities.values()):
         if not reset.files.may_exist(f"{controller.data_dir}/{_AUTHORITY}"):
-            raise reset.lacks("the cluster's certificate authorities", "an archive of `k0s backup`")
-        notes.append("the backup has no certificates and manifests, so the archive has those that this host has now")
+            raise reset.lacks("the cluster's certificate authorities", "an archive created by `k0s backup`")
+        notes.append(
+            "the backup does not contain certificates or manifests, so the archive uses the current ones from this host"
+        )
     elif is_reinstalled:
         notes.append(
-            "k0s has created new certificate authorities on this host, so the backup's certificates and manifests replace those "
-            "of this host"
+            "k0s has created new certificate authorities on this host, so the certificates and manifests here will "
+            "be replaced with those in the backup"
         )
     if present and not reset.has_own_log:
         notes.append(
-            f"the files in {controller.data_dir}/manifests stay as they are, and the backup adds those that are missing. If "
-            "somebody has removed an object from one of these files, k0s deletes that object again"
+            f"existing files in {controller.data_dir}/manifests are kept, and only missing files are added from the "
+            "backup. If an object was removed from one of the existing files, k0s will delete that object again"
         )
 
     def is_wanted(name: str) -> bool:
@@ -99,8 +101,9 @@ def plan(reset: Reset) -> RestoreProcedure:
         ) or _DEFAULT_SETTINGS
         if b"peerAddress" in settings:
             notes.append(
-                "k0s.yaml in the archive is that of the backup, with the addresses of the old host; if this host has another "
-                f"address, write its own {controller.configuration} first, and run this command again"
+                "the k0s.yaml in the archive comes from the backup and contains the old host's addresses; if this "
+                f"host has a different address, create {controller.configuration} for it first, then rerun this "
+                "command"
             )
 
     def write(snapshot: Path, disk: Disk) -> None:
@@ -129,14 +132,16 @@ def refuse_new_authorities(choice: SourceChoice, controller: K0sController, file
     try:
         saved = _saved_authorities(choice.local.path, choice.companions())
     except errors.BackstayError as problem:
-        return (f"it is unknown whether this host still has the certificate authorities of the backup: {problem.what}",)
+        return (
+            f"cannot determine whether the certificate authorities on this host still match the backup: {problem.what}",
+        )
     if _has_other_authorities(files, controller, saved):
         raise errors.LayoutUnsupported(
-            "k0s has created new certificate authorities on this host, so it is not enough to restore etcd's data",
+            "k0s has created new certificate authorities on this host, so restoring only the etcd data is not enough",
             where=f"{controller.data_dir}/pki",
-            why="the workers and the tokens of the cluster need the authorities in the backup",
+            why="the cluster's workers and tokens depend on the certificate authorities in the backup",
             next_step=advice(
-                "run `{}` on this controller: the commands that it prints also restore the certificates and manifests",
+                "run `{}` on this controller; it prints commands that also restore the certificates and manifests",
                 suggest(OWN, "sudo backstay recover --for k0s {}", choice.options.typed),
             ),
         )
@@ -153,35 +158,37 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
     secret = [name for name, value in controller.variables if "@" in value or _SECRET_NAME.search(name)]
     variables = options("--env", (f"{name}={value}" for name, value in controller.variables if name not in secret))
     install = suggest(ROUTINE, "sudo k0s install controller --force --token-file {}{}{}", _TOKEN_FILE, same, variables)
-    more = f"; first add --env NAME=VALUE for {', '.join(secret)}, as the present unit has them" if secret else ""
+    more = (
+        f"; first add --env NAME=VALUE for {', '.join(secret)}, using the values in the current unit" if secret else ""
+    )
     steps = [
-        Step(where="here", command=stop_command(files), what="its etcd must end first"),
+        Step(where="here", command=stop_command(files), what="etcd must be stopped first"),
         Step(
             where=there,
             command=leave,
-            what="only if `sudo k0s etcd member-list` there still has this host; after a restore, it does not",
+            what="only if `sudo k0s etcd member-list` there still lists this host; it will not after a restore",
         ),
-        Step(where=there, command=token, what=f"save the output on this host, as {_TOKEN_FILE}"),
+        Step(where=there, command=token, what=f"save the output on this host as {_TOKEN_FILE}"),
     ]
     if files.may_exist(data := f"{controller.data_dir}/etcd"):
         steps.append(
             Step(
                 where="here",
                 command=move_aside_command(data),
-                what="keeps the old data; a controller with data does not join",
+                what="moves the old data aside, because a controller with existing data does not join",
             )
         )
     steps += [
-        Step(where="here", command=install, what=f"the same service as before, with the token{more}"),
+        Step(where="here", command=install, what=f"reinstalls the same service with the join token{more}"),
         Step(
             where="here",
             command=suggest(ROUTINE, "sudo k0s start"),
-            what="wait until `sudo k0s etcd member-list` has this host, before the next one joins",
+            what="wait until `sudo k0s etcd member-list` lists this host before joining the next one",
         ),
     ]
     note = (
-        f"only if k0s has created a cluster of its own here, after the loss of its whole data directory: also rename "
-        f"{controller.data_dir}/pki before the start, because it has other certificate authorities"
+        "if k0s created a new cluster on this host after its entire data directory was lost, also rename "
+        f"{controller.data_dir}/pki before starting k0s, because it contains different certificate authorities"
     )
     return JoinProcedure(tuple(steps), (note,))
 
@@ -205,16 +212,16 @@ def _steps(
         yield Step(
             where=name,
             command=stop,
-            what="on all controllers that still exist: an old member would disturb the new cluster",
+            what="run on all remaining controllers, because an old member would disrupt the new cluster",
         )
     if reset.is_on_node:
-        yield Step(where=first, command=stop, what="the restore refuses a controller that runs")
+        yield Step(where=first, command=stop, what="the restore fails if the controller is running")
     for name in replaced:
         if reset.files.may_exist(path := f"{controller.data_dir}/{name}"):
             yield Step(
                 where=first,
                 command=move_aside_command(path),
-                what="keeps the old files; the restore needs a data directory without them",
+                what="moves the old files aside, because the restore requires a data directory without them",
             )
     is_usual = controller.data_dir == USUAL_CONTROLLER.data_dir
     more = fragment("") if is_usual else fragment(" --data-dir={}", controller.data_dir)
@@ -233,21 +240,21 @@ def _steps(
     yield Step(
         where=first,
         command=suggest(ROUTINE, "sudo k0s restore{} {}", more, archive),
-        what="writes etcd's data and the certificates",
+        what="restores the etcd data and the certificates",
     )
     if not reset.is_on_node:
         install = suggest(ROUTINE, "sudo k0s install controller -c {}", controller.configuration)
-        yield Step(where=first, command=install, what="add the flags of the old installation, such as --enable-worker")
+        yield Step(
+            where=first, command=install, what="add the flags from the old installation, such as --enable-worker"
+        )
     yield Step(
         where=first,
         command=suggest(ROUTINE, "sudo k0s start"),
-        what="its API server is ready when `sudo k0s kubectl get nodes` answers",
+        what="the API server is ready when `sudo k0s kubectl get nodes` succeeds",
     )
     for name, _ in others:
         join = suggest(OWN, "sudo backstay recover --join {}", f"https://{in_url(address)}:9443")
-        yield Step(
-            where=name, command=join, what="changes nothing, and shows the commands with which this controller joins"
-        )
+        yield Step(where=name, command=join, what="prints the commands to join this controller, without making changes")
 
 
 def _in_data_directory(companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFile]:

@@ -50,17 +50,25 @@ def plan(reset: Reset) -> RestoreProcedure:
     target = reset.files.path(f"{STATE}/{name}") if reset.is_on_node else Path.cwd() / name
     notes = ["the backup must come from the same z-stream release as the cluster, such as 4.19.2"]
     if not reset.is_on_node:
-        notes.append(f"copy the folder to {reset.nodes[0].name} first, and use its path there in the commands")
+        notes.append(
+            f"first copy the directory to {reset.nodes[0].name}, and use its path on that host in the commands"
+        )
     companions = _resources(reset.companions_of_host()) if reset.has_own_log else {}
     if companions:
-        notes.append("the data is newer than the backup, so the archive has the resources that this host has now")
+        notes.append(
+            "the data is newer than the backup, so the archive uses the current static pod resources from this host"
+        )
     companions = companions or _resources(reset.companions)
     own_archive = None if companions else _archive_beside(reset.source)
     if not companions and own_archive is None:
         companions = _resources(reset.companions_of_host())
         if not companions:
-            raise reset.lacks("the resources of the static pods", "a snapshot beside its static_kuberesources_*.tar.gz")
-        notes.append("the backup has no resources of the static pods, so the archive has those that this host has now")
+            raise reset.lacks(
+                "the static pod resources", "a snapshot in the same directory as its static_kuberesources_*.tar.gz"
+            )
+        notes.append(
+            "the backup does not contain static pod resources, so the archive uses the current ones from this host"
+        )
 
     def write(snapshot: Path, disk: Disk) -> None:
         with durable_directory(disk, target) as folder:
@@ -79,26 +87,28 @@ def plan(reset: Reset) -> RestoreProcedure:
 def _steps(nodes: Sequence[Node], folder: Path) -> Iterator[Step]:
     first = nodes[0].name
     for name, address in nodes:
-        why = "open a session to every control-plane host now, and keep it"
+        why = "open a session to every control-plane host now and keep it open"
         yield Step(where=name, command=suggest(READ_ONLY, "ssh core@{}", address), what=why)
     for name, _ in nodes:
-        yield Step(where=name, command=STOP, what="stops etcd there")
+        yield Step(where=name, command=STOP, what="stops etcd on that host")
     template = "sudo test ! -e {} || {} && sudo -E /usr/local/bin/cluster-restore.sh {}"
     yield Step(
         where=first,
         command=suggest(ROUTINE, template, _OLD_DATA, move_aside_command(_OLD_DATA), folder),
-        what="the first part keeps the data of an earlier restore; if only the quorum is lost and a host has good data, run "
-        "quorum-restore.sh instead, on the host with the highest index",
+        what="the first part preserves the data from an earlier restore; if only quorum was lost and a host still "
+        "has intact data, run quorum-restore.sh instead, on the host with the highest index",
     )
     yield Step(
         where=first,
         command=suggest(ROUTINE, _PATCH, _OVERRIDE % '{"useUnsupportedUnsafeNonHANonProductionUnstableEtcd":true}'),
-        what="when the API answers; clusters of two nodes with fencing skip this command and the last one",
+        what="run once the API server responds; on two-node clusters with fencing, skip this command and the last one",
     )
     yield Step(
-        where=first, command=suggest(READ_ONLY, "oc adm wait-for-stable-cluster"), what="until all members are back"
+        where=first,
+        command=suggest(READ_ONLY, "oc adm wait-for-stable-cluster"),
+        what="waits until all members have rejoined",
     )
-    why = "removes this override; then approve pending certificates: oc get csr"
+    why = "removes the override; then approve any pending certificate requests (oc get csr)"
     yield Step(where=first, command=suggest(ROUTINE, _PATCH, _OVERRIDE % "null"), what=why)
 
 
@@ -117,9 +127,9 @@ def _archive_beside(source: Path) -> Path | None:
         return None
     if not any(name.startswith(f"{_RESOURCES}/") for name in names_in(archive) or ()):
         raise errors.CompanionsMissing(
-            "the tar file from OpenShift's cluster-backup.sh is damaged, or has no resources of static pods",
+            "the tar file from OpenShift's cluster-backup.sh is corrupt or does not contain static pod resources",
             where=str(archive),
-            next_step="specify another backup. Or copy only the snapshot to another directory, and specify that copy: backstay "
-            "then uses the static pod resources of this host",
+            next_step="specify another backup. Alternatively, copy only the snapshot to another directory and "
+            "specify that copy, so that backstay uses the static pod resources from this host",
         )
     return archive

@@ -159,8 +159,9 @@ def plan_join(distribution: Distribution, url: str, root: Path) -> JoinProcedure
     if distribution is Distribution.K0S and discovery.k0s is not None:
         return k0s.plan_join(discovery.k0s, url, files)
     raise errors.LayoutUnsupported(
-        f"--join does not work with {distribution.title}",
-        next_step="after a restore, members join by themselves; to replace one broken member, follow the distribution's manual",
+        f"--join is not supported with {distribution.title}",
+        next_step="members rejoin automatically after a restore; to replace a single failed member, follow the "
+        "distribution's documentation",
     )
 
 

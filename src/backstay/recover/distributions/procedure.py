@@ -105,8 +105,8 @@ class Reset:
         paths = (file.listed.path for file in self.companions if file.listed.kind == ENCRYPTION)
         return [
             advice(
-                "the API server needs {}, which this host does not have: before the start, get this file from the backup with "
-                "`backstay restore REPO --companions DIR`",
+                "the API server requires {}, which is missing on this host: before starting it, extract the file "
+                "from the backup with `backstay restore REPO --companions DIR`",
                 path,
             )
             for path in paths
@@ -116,10 +116,10 @@ class Reset:
     def lacks(self, what: str, own_backup: str) -> BackstayError:
         """The error for a restore that cannot begin without `what`."""
         return errors.CompanionsMissing(
-            f"the restore of {self.distribution.title} needs {what}, and neither the backup nor this host has them",
+            f"restoring {self.distribution.title} requires {what}, which are missing from both the backup and this host",
             where=str(self.source),
-            next_step=f"run the command on a control-plane host that still has {what}. Otherwise specify {own_backup}, or a "
-            f"backup that was made with `{fragment('--with-companions {}', self.distribution.value)}`",
+            next_step=f"run the command on a control-plane host that still has {what}. Otherwise, specify "
+            f"{own_backup}, or a backup taken with `{fragment('--with-companions {}', self.distribution.value)}`",
         )
 
 

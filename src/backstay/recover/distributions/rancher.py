@@ -60,8 +60,8 @@ def plan(reset: Reset) -> RestoreProcedure:
         saved = b""  # `token rotate` may have replaced it since the backup
     editable = [path for path in server.joined_in if _has_server_line(reset.files, path)]
     notes += [
-        f"before the reset, remove `server` from {path}, and put it back when the others have joined: the reset does not start "
-        "while it is set"
+        f"remove `server` from {path} before the reset, which does not start while it is set, and add it back after "
+        "the other servers have joined"
         for path in server.joined_in
         if path not in editable
     ]
@@ -70,13 +70,13 @@ def plan(reset: Reset) -> RestoreProcedure:
         token = fragment(' --token="$(sudo cat {})"', token_file)
         if configured and _password(configured) != _password(saved):
             notes.append(
-                f"the token in this host's settings is not that of the backup: replace it by the one in {token_file}"
+                f"the token configured on this host does not match the backup: replace it with the token in {token_file}"
             )
     elif not own and _TOKENS.isdisjoint(server.settings.keys() - _of_unit(server)):
         token = fragment(" --token=TOKEN")
         notes.append(
-            "TOKEN is the content of `server/token` on a server at the time of the backup; without it, the reset cannot decrypt "
-            "the cluster's certificates"
+            "TOKEN is the content of a server's `server/token` file at the time of the backup; the reset needs it to "
+            "decrypt the cluster's certificates"
         )
 
     def write(snapshot: Path, disk: Disk) -> None:
@@ -106,25 +106,28 @@ def plan_join(distribution: Distribution, url: str, files: HostFiles, member: st
             added["token-file"] = own  # the server has generated this token, and does not read it to join
         else:
             notes.append(
-                f"before the start, add `token:` to {settings}, with the content of {own} on a server that runs"
+                f"before starting the server, add `token:` to {settings}, using the content of {own} from a running server"
             )
     node = server.settings.get("node-name") or re.sub(r"-[0-9a-f]{8}$", "", member).lower() or "NAME"
     notes.append(
-        "if the cluster was not reset, it still has the old member of this server, and the start fails with `duplicate node name "
-        f"found`; only then, run `{suggest(ROUTINE, 'kubectl delete node {}', node)}` on a server that runs"
+        "if the cluster was not reset, it still lists this server's old member, and startup fails with `duplicate "
+        f"node name found`; only in that case, run `{suggest(ROUTINE, 'kubectl delete node {}', node)}` on a running "
+        "server"
     )
-    steps = [Step(where="here", command=stop_command(distribution, files), what="its etcd must end first")]
+    steps = [Step(where="here", command=stop_command(distribution, files), what="etcd must be stopped first")]
     if files.may_exist(data := f"{server.directory}/db"):
         steps.append(
             Step(
                 where="here",
                 command=move_aside_command(data),
-                what="keeps the old data, because it contains local snapshots",
+                what="moves the old data aside instead of deleting it, because it contains local snapshots",
             )
         )
     steps.append(
         Step(
-            where="here", command=control(services, "start", _service(server)), what=f"it copies everything from {url}"
+            where="here",
+            command=control(services, "start", _service(server)),
+            what=f"it replicates all data from {url}",
         )
     )
     lines = tuple(f"{name}: {_in_yaml(value)}" for name, value in added.items())
@@ -149,10 +152,10 @@ def _steps(reset: Reset, server: Server, file: Path, token: Command) -> Iterator
     services = manager_of(reset.files.root)
     service = _service(server)
     for name, _ in others:
-        why = "on all servers that still exist, before anything else: an old member would disturb the new cluster"
+        why = "run on all remaining servers first, because an old member would disrupt the new cluster"
         yield Step(where=name, command=stop_command(reset.distribution, reset.files), what=why)
     yield Step(
-        where=first, command=control(services, "stop", service), what="the reset itself ends processes that still run"
+        where=first, command=control(services, "stop", service), what="the reset terminates any remaining processes"
     )
     for path in server.joined_in:
         yield Step(
@@ -162,17 +165,17 @@ def _steps(reset: Reset, server: Server, file: Path, token: Command) -> Iterator
         )
     template = "sudo {} server --cluster-reset --cluster-reset-restore-path={}{}{}"
     command = suggest(ROUTINE, template, server.distribution.program, file, token, _flags_of_reset(server))
-    yield Step(where=first, command=command, what="wait until it says that it can be restarted without the flag")
+    yield Step(where=first, command=command, what="wait until it reports that it can be restarted without the flag")
     yield Step(
         where=first,
         command=control(services, "start", service),
-        what="its API server is ready when `kubectl get nodes` answers",
+        what="the API server is ready when `kubectl get nodes` succeeds",
     )
     for name, _ in others:
         join = suggest(OWN, "sudo backstay recover --join {}", f"https://{in_url(address)}:2379")
-        yield Step(where=name, command=join, what="writes `server:` and shows the next commands")
+        yield Step(where=name, command=join, what="sets `server:` and prints the next commands")
     for path in server.joined_in:
-        why = "when the others have joined: without `server:` etcd creates an empty cluster on an empty disk"
+        why = "run after the others have joined; without `server:`, etcd would create an empty cluster on an empty disk"
         yield Step(where=first, command=suggest(ROUTINE, _PUT_BACK, path), what=why)
 
 
@@ -243,7 +246,7 @@ def _with_lines(settings: Path, lines: tuple[str, ...]) -> str:
         if etcd_flags.of_yaml(content).keys() >= {line.partition(":")[0] for line in lines}:
             return content
     raise errors.InstallationUnclear(
-        "backstay cannot safely add lines to the configuration file of this server",
+        "backstay cannot safely edit this server's configuration file",
         where=str(settings),
-        next_step=f"add {' and '.join(f'`{line}`' for line in lines)} to this file, then run the same command again",
+        next_step=f"add {' and '.join(f'`{line}`' for line in lines)} to this file, then rerun the command",
     )

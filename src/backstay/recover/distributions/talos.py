@@ -8,7 +8,8 @@ from backstay.recover.distributions.procedure import Reset, RestoreProcedure, St
 
 _HERE = "your machine"
 _NOTES = (
-    "the nodes keep their machine configuration; a new node needs that of the old cluster first, because it has the keys",
+    "existing nodes keep their machine configuration; a new node first needs the old cluster's machine "
+    "configuration, which contains the keys",
 )
 
 
@@ -28,32 +29,32 @@ def _steps(reset: Reset, file: Path) -> Iterator[Step]:
     for command, what in (
         (
             suggest(READ_ONLY, "talosctl -n {} service etcd", everybody),
-            "make sure that the quorum is lost, and that no host is only switched off",
+            "confirm that quorum is lost and that no host is merely powered off",
         ),
         (
             suggest(READ_ONLY, "talosctl -n {} get machinetype", everybody),
-            "none may be `init`, which cannot be recovered this way",
+            "no node may be of type `init`, which cannot be recovered this way",
         ),
         *(
             (
                 suggest(ROUTINE, "talosctl -n {} copy /var/lib/etcd {}", address, f"before-{reset.id}-{number}"),
-                "keeps the old data of this node, which the reset deletes",
+                "saves a copy of this node's old data, which the reset deletes",
             )
             for number, (_, address) in enumerate(reset.nodes, 1)
         ),
         (
             suggest(READ_ONLY, "talosctl -n {} get volumestatus ETCD", everybody),
-            "if its type is `partition`, LABELS in the next command is EPHEMERAL,ETCD; otherwise it is EPHEMERAL",
+            "in the next command, use EPHEMERAL,ETCD for LABELS if the volume type is `partition`, and EPHEMERAL otherwise",
         ),
         (
             suggest(
                 ROUTINE, "talosctl -n {} reset --graceful=false --reboot --system-labels-to-wipe=LABELS", everybody
             ),
-            "wait until etcd says `Preparing` on all of them",
+            "wait until etcd reports `Preparing` on all nodes",
         ),
         (
             suggest(ROUTINE, "talosctl -n {} bootstrap --recover-from={}", reset.nodes[0].address, file),
-            "on this one alone; the others join by themselves",
+            "run on this node only; the others join automatically",
         ),
     ):
         yield Step(where=_HERE, command=command, what=what)

@@ -39,8 +39,8 @@ def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
     except (OSError, ValueError, errors.TargetUnwritable) as problem:  # a link may lead to a read-only place
         return {
             "notes": [
-                "if the data of this host is ever deleted, its etcd would create a new, empty cluster, and backstay could not "
-                f"prevent that: {problem}"
+                "could not add the safeguard that prevents etcd from creating a new, empty cluster if this host's "
+                f"data is ever deleted: {problem}"
             ]
         }
     return {"notes": []}

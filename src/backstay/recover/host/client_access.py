@@ -52,7 +52,7 @@ def check_client_access(
     try:
         endpoint = _published_endpoint(replace(own, is_verified=False))
     except BackstayError as failure:
-        return ClientAccess(problem=f"cluster-info cannot be read with {ADMIN_CONF}: {failure.why or failure.what}")
+        return ClientAccess(problem=f"cannot read cluster-info using {ADMIN_CONF}: {failure.why or failure.what}")
     if not endpoint:
         return NOT_CHECKED
     name = urlsplit(endpoint).hostname or ""
@@ -61,7 +61,7 @@ def check_client_access(
         _require(client, _DISCOVERY)
         revision = _revision(client)
     except BackstayError as failure:
-        problem = f"the API server does not work under the name {name} with the saved CA: {failure.why or failure.what}"
+        problem = f"cannot connect to the API server as {name} using the saved CA: {failure.why or failure.what}"
         return ClientAccess(problem=problem)
     why = ""
     for _ in poll(clock, timeout=patience, interval=1.0):
@@ -69,8 +69,8 @@ def check_client_access(
         if not why:
             return ClientAccess()
     redirect = (
-        f"redirect {urlsplit(endpoint).netloc} to {_joined(advertised, port)} in your load balancer, DNS or virtual IP: the nodes "
-        f"and users connect to that address, but it does not lead to the recovered cluster ({why})"
+        f"point {urlsplit(endpoint).netloc} to {_joined(advertised, port)} in your load balancer, DNS or virtual IP: "
+        f"nodes and users connect to that address, but it does not reach the recovered cluster ({why})"
     )
     return ClientAccess(unrouted=endpoint, redirects=(redirect,))
 
@@ -89,7 +89,7 @@ def _published_endpoint(access: Access) -> str:
 def _why_elsewhere(access: Access, revision: int) -> str:
     """A surviving API server of the old cluster has the same CA, but a lower revision, because a recovery bumps it."""
     try:
-        return "it serves other data" if _revision(access) < revision else ""
+        return "it serves different data" if _revision(access) < revision else ""
     except BackstayError as failure:
         return failure.why or failure.what
 

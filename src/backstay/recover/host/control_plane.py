@@ -46,7 +46,7 @@ def require_restartable(members: Iterable[HostMember]) -> None:
         for member in members:
             member.require_restartable()
     except errors.StartPrevented as problem:
-        problem.next_step += "; then run the same command again. To continue in spite of this, add --skip-preflight"
+        problem.next_step += "; then rerun the command. To continue anyway, add --skip-preflight"
         raise
 
 
@@ -66,7 +66,7 @@ def stop(work: Work[HostPlan]) -> Result:
         kill_at[API_SERVER] = work.clock.monotonic() + SETTLED_SECONDS
 
     for member in members:
-        work.progress.begin(f"waiting until {member.program} is gone", None)
+        work.progress.begin(f"waiting for {member.program} to stop", None)
         kill_after = kill_at.get(member.program, math.inf) - work.clock.monotonic()
         member.wait_stopped(timeout=work.deadlines.stop, kill_after=kill_after)
     if work.plan.manifests is not None:
@@ -123,11 +123,15 @@ def wait_for_api_server(
             return {"notes": []}
         refusals.record(status, elapsed)
         if refusals.have_lasted:
-            return {"notes": [f"/readyz answered {status}: the API server serves; a full check needs credentials"]}
+            return {
+                "notes": [
+                    f"/readyz returned {status}: the API server is responding, but a full check requires credentials"
+                ]
+            }
     raise errors.ComponentStuck(
-        f"the API server was not ready within {timeout:.0f} s after its start",
+        f"the API server did not become ready within {timeout:.0f} s of starting",
         where=f"https://{address}:{port}/readyz",
-        why=f"the API server answers with HTTP status {status}" if status else "nothing answers at this address",
+        why=f"the API server returned HTTP status {status}" if status else "no response from this address",
     )
 
 
@@ -278,4 +282,4 @@ def _wait_settled(work: Work[HostPlan], members: Sequence[HostMember]) -> None:
             return
         for member in members:
             member.wait_stopped(timeout=work.deadlines.stop)
-    raise errors.ComponentStuck("the control plane starts again and again, although its manifests were moved away")
+    raise errors.ComponentStuck("the control plane keeps restarting even though its manifests were moved aside")

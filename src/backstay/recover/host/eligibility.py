@@ -26,11 +26,11 @@ _RECOVERABLE = (
     InstallationKind.MANUAL,
 )
 _OWN_WAYS = {
-    InstallationKind.K3S: "k3s runs etcd inside its own process, and has its own command to reset it",
-    InstallationKind.RKE2: "RKE2 manages its etcd itself, and has its own command to reset it",
-    InstallationKind.OPENSHIFT: "the cluster-etcd-operator of OpenShift manages etcd, and would undo the changes",
+    InstallationKind.K3S: "k3s embeds etcd in its own process and provides a separate command to reset it",
+    InstallationKind.RKE2: "RKE2 manages etcd itself and provides a separate command to reset it",
+    InstallationKind.OPENSHIFT: "OpenShift's cluster-etcd-operator manages etcd and would revert the changes",
 }
-_PREPARE = "run `sudo backstay recover --from FILE`, which prepares the recovery and shows the commands to type"
+_PREPARE = "run `sudo backstay recover --from FILE`, which prepares the recovery and prints the commands to run"
 
 
 def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
@@ -64,7 +64,7 @@ def choose_etcd(discovery: EtcdHost, named: Path | None) -> Installation:
         raise errors.InstallationUnclear(
             f"this host has {len(with_data)} etcd data directories",
             where=", ".join(str(installation.data_dir) for installation in with_data),
-            why="; ".join(f"{installation} keeps its data in {installation.data_dir}" for installation in with_data),
+            why="; ".join(f"{installation} stores its data in {installation.data_dir}" for installation in with_data),
             next_step="specify the directory to recover: "
             + " or ".join(fragment("--data-dir {}", str(installation.data_dir)) for installation in with_data),
         )
@@ -82,10 +82,10 @@ def refuse_manual_member(etcd: Installation) -> None:
     """For work on several members: raise `LayoutUnsupported` if `etcd` was started by hand. They must start in a fixed order."""
     if etcd.kind is InstallationKind.MANUAL:
         raise errors.LayoutUnsupported(
-            "an etcd that was started by hand can be recovered only as a single member",
+            "a manually started etcd can be recovered only as a single-member cluster",
             where=str(etcd.data_dir),
             next_step=advice(
-                "give each member a systemd unit; or restore only the data, as `backstay restore --help` shows"
+                "create a systemd unit for each member, or restore only the data (see `backstay restore --help`)"
             ),
         )
 
@@ -108,10 +108,10 @@ def distribution_name(discovery: EtcdHost) -> str:
 def why_k0s_needs_steps(discovery: EtcdHost) -> str:
     """Why it is not enough to stop this controller of k0s, to exchange etcd's data, and to start it; "" if that is enough."""
     if discovery.k0s is None or not discovery.k0s.has_unit:
-        return "systemd does not run it"
+        return "it is not managed by systemd"
     authority = discovery.chosen.paths.get("trusted-ca-file") if discovery.chosen is not None else None
     if authority is None or _is_missing(authority):
-        return "it has lost its certificate authorities"
+        return "its certificate authorities are missing"
     return ""
 
 
@@ -135,9 +135,9 @@ def refuse_silent_mount(discovery: EtcdHost, host: Host, named: Path | None) -> 
     for directory in directories:
         if is_below(directory, host.silent_mounts()):
             raise errors.InstallationUnclear(
-                "the state of etcd's data is unknown, because its file system does not answer",
+                "cannot check the etcd data because its file system is not responding",
                 where=str(directory),
-                next_step="start the server of this file system, or repair the network to it: the data may be intact",
+                next_step="start the file server or restore network access to it; the data may be intact",
             )
 
 
@@ -148,10 +148,10 @@ def refuse_unwritable(directory: Path) -> None:
         existing = existing.parent
     if not os.access(existing, os.W_OK | os.X_OK):
         raise errors.HostRefused(
-            "this user may not stop the control plane and move its files",
+            "permission denied: this user cannot stop the control plane or move its files",
             where=str(existing),
-            why=f"the user has no permission to write in {existing}",
-            next_step="run the same command with sudo",
+            why=f"the user does not have write access to {existing}",
+            next_step="rerun the command with sudo",
         )
 
 
@@ -160,24 +160,25 @@ def refuse_unmounted(etcd: Installation) -> None:
     lost = _lost_with_container(etcd)
     if etcd.container and not can_replace_data(etcd):
         raise errors.LayoutUnsupported(
-            f"cannot replace the data of the container {etcd.container}",
+            f"cannot replace the data in container {etcd.container}",
             where=str(etcd.found_in),
-            why=etcd.stop_problem or "its data is not on a volume, and is deleted with the container",
+            why=etcd.stop_problem or "its data is not on a volume and will be deleted with the container",
             next_step=advice(
-                "save the data first, with `sudo backstay snapshot save FILE` or as `sudo backstay doctor` says. Then "
-                "create a permanent container with a directory of this host as its volume, and recover that one"
+                "first save the data with `sudo backstay snapshot save FILE`, or follow the instructions from `sudo "
+                "backstay doctor`. Then create a persistent container that mounts a host directory as its volume, "
+                "and recover that container"
             ),
         )
     if lost:
         flag = lost[0]
         path = etcd.flags[lost[0]]
         raise errors.InstallationUnclear(
-            f"etcd would not find the restored data, because the directory in --{flag} is not on a mounted volume",
+            f"etcd would not find the restored data because the --{flag} directory is not on a mounted volume",
             where=str(etcd.manifest),
-            why=f"that directory ({path}) exists only inside the container, and is deleted with the container",
+            why=f"the directory ({path}) exists only inside the container and will be deleted with it",
             next_step=advice(
-                "in this manifest, mount a volume at that directory, or correct --{}; `sudo backstay doctor` says "
-                "whether it can do that for you. Then run the same command again",
+                "edit this manifest to mount a volume at that directory or to correct --{}, then rerun the command; "
+                "`sudo backstay doctor` reports whether it can make this change for you",
                 flag,
             ),
         )
@@ -206,10 +207,10 @@ def _with_directory(own: list[Installation], named: Path) -> Installation:
             return candidate
     known = ", ".join(str(installation.data_dir) for installation in own) or "none"
     raise errors.InstallationUnclear(
-        f"`{named}` is not a data directory of an etcd on this host",
+        f"`{named}` is not an etcd data directory on this host",
         where="--data-dir",
-        why=f"the data directories of etcd here are: {known}",
-        next_step="specify a data directory of etcd on this host, or leave --data-dir out",
+        why=f"the etcd data directories on this host are: {known}",
+        next_step="specify an etcd data directory on this host, or omit --data-dir",
     )
 
 
@@ -217,12 +218,12 @@ def _refuse_unreadable_manifests(discovery: EtcdHost) -> None:
     unreadable = [finding for finding in discovery.findings if finding.subject.startswith(f"{discovery.manifests}/")]
     if unreadable:
         raise errors.InstallationUnclear(
-            "a manifest of the control plane cannot be read",
+            "cannot read a control-plane manifest",
             where=unreadable[0].subject,
             why=unreadable[0].evidence,
-            next_step="repair this file, then run the same command again. `kubeadm init phase etcd local` and `kubeadm init "
-            "phase control-plane all` write new manifests, but with default settings unless you add --config with the "
-            "cluster's kubeadm configuration",
+            next_step="fix this file, then rerun the command. `kubeadm init phase etcd local` and `kubeadm init "
+            "phase control-plane all` generate new manifests, but they use default settings unless you pass the "
+            "cluster's kubeadm configuration with --config",
         )
 
 
@@ -231,25 +232,25 @@ def _refuse_foreign(discovery: EtcdHost) -> None:
     for installation in discovery.found:
         if installation.kind in _OWN_WAYS:
             raise errors.LayoutUnsupported(
-                f"on a host with {installation.kind.value}, backstay can only prepare a recovery",
+                f"on a host running {installation.kind.value}, backstay can prepare a recovery but cannot run it",
                 where=str(installation.found_in),
                 why=_OWN_WAYS[installation.kind],
                 next_step=advice(_PREPARE),
             )
     if discovery.k0s is not None and discovery.k0s.has_etcd and (why := why_k0s_needs_steps(discovery)):
         raise errors.LayoutUnsupported(
-            "on this controller of k0s, backstay can only prepare a recovery",
+            "on this k0s controller, backstay can prepare a recovery but cannot run it",
             where=discovery.k0s.data_dir,
             why=why,
             next_step=advice(
-                "to get the commands to type, run `sudo backstay recover --join URL` on this controller if other controllers "
-                "serve, and otherwise `sudo backstay recover --for k0s`"
+                "to get the recovery commands, run `sudo backstay recover --join URL` on this controller if other "
+                "controllers are healthy, or `sudo backstay recover --for k0s` otherwise"
             ),
         )
     openshift = discovery.manifests / OPENSHIFT_MANIFEST
     if file_status.exists(openshift):
         raise errors.LayoutUnsupported(
-            "on a host with OpenShift, backstay can only prepare a recovery",
+            "on an OpenShift host, backstay can prepare a recovery but cannot run it",
             where=str(openshift),
             why=_OWN_WAYS[InstallationKind.OPENSHIFT],
             next_step=advice(_PREPARE),
@@ -262,10 +263,10 @@ def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
         return errors.NoEtcdFound(
             "etcd does not run on this host",
             where=str(external.found_in),
-            why=f"the API server of this host uses the etcd at {', '.join(external.client_urls)}",
-            next_step="run `backstay recover --hosts LIST` with the hosts of etcd and of the API servers. Without ssh, "
-            f"stop the API server of this host (move its manifest out of {discovery.manifests}), then run the command on the "
-            "host where etcd runs",
+            why=f"the API server on this host uses an external etcd at {', '.join(external.client_urls)}",
+            next_step="run `backstay recover --hosts LIST`, listing the etcd hosts and the API server hosts. If SSH "
+            f"is not available, stop the API server on this host (move its manifest out of {discovery.manifests}), "
+            "then run the command on the etcd host",
         )
     if discovery.has_dqlite:
         return errors.NoEtcdFound("etcd does not run on this host", why=microk8s.WHY, next_step=microk8s.NEXT_STEP)
@@ -273,36 +274,35 @@ def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
         return errors.NoEtcdFound(
             "this host does not use etcd",
             where=str(discovery.server.directory),
-            why=f"{discovery.server.program} stores the Kubernetes objects in another database: {discovery.server.datastore}",
-            next_step="restore that database from its own backup, with its own tools",
+            why=f"{discovery.server.program} stores Kubernetes objects in a different datastore: {discovery.server.datastore}",
+            next_step="restore that datastore using its native backup tools",
         )
     if kinds == {InstallationKind.SETTINGS_FILE}:
         return errors.InstallationUnclear(
-            "cannot find out how etcd runs on this host",
+            "cannot determine how etcd is run on this host",
             where=str(discovery.found[0].found_in),
-            why="this host has the settings of an etcd, but no systemd unit and no container that runs it",
+            why="an etcd configuration was found, but no systemd unit or container uses it",
             next_step=advice(
-                "give etcd a systemd unit; or restore only the data: `backstay snapshot restore FILE --data-dir DIR`"
+                "create a systemd unit for etcd, or restore only the data: `backstay snapshot restore FILE --data-dir DIR`"
             ),
         )
     if kinds:
         manifest = discovery.manifests / KUBEADM_MANIFEST
         return errors.InstallationUnclear(
-            "cannot find out how etcd runs on this host",
+            "cannot determine how etcd is run on this host",
             where=str(manifest),
-            why=f"this host has {'; '.join(map(str, discovery.found))}, but neither the manifest nor the systemd unit of etcd",
-            next_step=f"move etcd's manifest back to {manifest} (somebody may have moved it to a directory nearby), then run "
-            "the same command again",
+            why=f"found {'; '.join(map(str, discovery.found))} on this host, but no etcd manifest or systemd unit",
+            next_step=f"move the etcd manifest back to {manifest} (it may have been moved to a nearby directory), "
+            "then rerun the command",
         )
     return errors.NoEtcdFound(
         "no etcd was found on this host",
-        details=f"looked for it in {', '.join(discovery.looked_at)}",
+        details=f"searched {', '.join(discovery.looked_at)}",
         next_step=advice(
-            "if you start etcd or `backstay serve` by hand, start it as usual, even with an empty directory, and run the same "
-            "command again. Otherwise "
-            "run the command on a control-plane host; to rebuild a lost host here, run `sudo backstay recover --from "
-            "REPO --identity KEYFILE`, where REPO is the repository with the lost host's backups, and add --join if the cluster "
-            "runs already; to restore only the data, use "
+            "if you run etcd or `backstay serve` manually, start it as usual, even with an empty directory, and "
+            "rerun the command. Otherwise, run the command on a control-plane host. To rebuild a lost host on this "
+            "machine, run `sudo backstay recover --from REPO --identity KEYFILE`, where REPO contains the lost "
+            "host's backups, and add --join if the cluster is already running. To restore only the data, use "
             "`backstay snapshot restore FILE --data-dir DIR`"
         ),
     )

@@ -63,11 +63,11 @@ def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
     plan = KeyPlan(path=host.path, unreadable=tuple(_describe(group, host) for group in left))
     if text == host.text:
         return plan
-    added = key_names(group for group in missing if group not in left) or "the keys of the backup"
-    notices = [f"the API server needs {added} to read this data, so that is added to {host.path}"]
+    added = key_names(group for group in missing if group not in left) or "the encryption keys from the backup"
+    notices = [f"the API server needs {added} to read this data, so {host.path} will be updated"]
     if host.text and new_write_keys(host.text, text):
         notices.append(
-            "the added key has the name of the present one, so it must come first, and encrypts new objects too"
+            "the added key has the same name as the current key, so it must be listed first and will also encrypt new objects"
         )
     return replace(plan, text=text, notices=tuple(notices))
 
@@ -81,7 +81,10 @@ def beside_peers(plan: KeyPlan, host: HostKeys, peers: Iterable[str]) -> KeyPlan
 def beside_cluster(plan: KeyPlan, host: HostKeys, newest: Mapping[str, KeyValue]) -> KeyPlan:
     """Like `beside_peers`, if only the `newest` value of each resource tells about the other API servers."""
     if host.text and "secrets" not in newest:
-        notice = f"that cluster has no Secret that shows its keys: check that {host.path} is the same on all hosts"
+        notice = (
+            f"that cluster has no Secret from which its encryption keys can be determined: check that {host.path} is "
+            "identical on all hosts"
+        )
         plan = replace(plan, notices=(*plan.notices, notice))
     return _fitted(plan, host, partial(fit_to_values, newest=newest))
 
@@ -107,9 +110,12 @@ def _fitted(plan: KeyPlan, host: HostKeys, fit: Callable[[str], Fitted]) -> KeyP
     plan = replace(plan, unreadable=(*plan.unreadable, *map(_describe_conflict, conflicts)))
     if text == before:
         return plan
-    notice = f"another API server writes with a key that {host.path} lacks, so backstay adds it"
+    notice = f"another API server encrypts with a key that is missing from {host.path}, so backstay will add it"
     if first := ", ".join(map(str, new_write_keys(before, text))):
-        notice = f"the other API servers may not read what this host writes, so {first} comes first in {host.path}"
+        notice = (
+            f"the other API servers may be unable to read what this host writes, so {first} will be listed first in "
+            f"{host.path}"
+        )
     return replace(plan, path=host.path, text=text, notices=(*plan.notices, notice))
 
 
@@ -136,7 +142,9 @@ def with_keys[Plan: InstallingPlan](plan: Plan, keys: KeyPlan) -> Plan:
     if not keys.text or plan.is_for_new_host:
         return plan
     steps = list(plan.steps)
-    step = PlannedStep("files", f"change the keys in {keys.path}, and keep the old file beside the journal", 0.0)
+    step = PlannedStep(
+        "files", f"update the encryption keys in {keys.path} and save the old file next to the recovery journal", 0.0
+    )
     steps.insert([step.name for step in steps].index("exchange"), step)
     return replace(plan, steps=tuple(steps), files=(HostFile(keys.path, replaces=True),))
 
@@ -149,12 +157,12 @@ def unreadable_problem(unreadable: Sequence[str]) -> str:
 def unreadable_error(unreadable: Sequence[str]) -> errors.BackstayError:
     """The error if nobody accepts that these values stay unreadable."""
     return errors.StartPrevented(
-        "the API server could not read this data, so backstay has stopped nothing",
+        "the API server would be unable to read this data, so nothing was stopped",
         why="\n".join(unreadable),
         next_step=advice(
-            "give all API servers one EncryptionConfiguration with that key, or choose other data. If a backup has the key, add "
-            "--identity; `backstay restore REPO --companions DIR` writes its files. To go on without the key, add "
-            "--skip-preflight"
+            "give all API servers the same EncryptionConfiguration containing that key, or choose a different "
+            "source. If a backup contains the key, add --identity; `backstay restore REPO --companions DIR` extracts "
+            "its files. To continue without the key, add --skip-preflight"
         ),
     )
 
@@ -179,14 +187,19 @@ def _is_valid(text: str) -> bool:
 
 
 def _describe_conflict(conflict: Conflict) -> str:
-    return f"new {conflict.resource} of each other host: this one writes with {conflict.own}, and they with {conflict.theirs}"
+    return (
+        f"new {conflict.resource} written by the other hosts: this host encrypts with {conflict.own}, but they use "
+        f"{conflict.theirs}"
+    )
 
 
 def _key_name(group: ValueGroup) -> str:
-    return f"the {group.provider} key `{group.key_name}`" if group.label else "the provider `identity`"
+    return f"the {group.provider} key `{group.key_name}`" if group.label else "the `identity` provider"
 
 
 def _describe(group: ValueGroup, host: HostKeys) -> str:
-    why = group.outcome.value if host.path else "the API server has no --encryption-provider-config"
-    objects = f"{counted(len(group.etcd_keys), 'object')} of {group.resource}, such as {key_text(group.etcd_keys[0])}"
+    why = group.outcome.value if host.path else "--encryption-provider-config is not set on the API server"
+    objects = (
+        f"{counted(len(group.etcd_keys), 'object')} of type {group.resource}, such as {key_text(group.etcd_keys[0])}"
+    )
     return f"{objects}: encrypted with {_key_name(group)}, but {why}"

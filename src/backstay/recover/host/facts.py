@@ -224,9 +224,9 @@ def stop_title(facts: HostFacts, aside: Path) -> str:
     supervisors = {component.supervisor for component in facts.components}
     names = ", ".join(component.name for component in facts.components)
     if Supervisor.STATIC_POD in supervisors:
-        return f"stop {names} (manifests wait in {aside}), and wait until they are gone"
+        return f"stop {names} (by moving the manifests to {aside}) and wait for them to exit"
     if Supervisor.PERSON in supervisors:
-        return "check that etcd does not run"
+        return "check that etcd is not running"
     if Supervisor.K0S in supervisors:
         return f"stop {facts.etcd.unit}, which runs etcd and the control plane"
     return f"stop {', '.join(map(str, facts.components))}"
@@ -295,11 +295,11 @@ def find_api_server(files: HostFiles, components: tuple[Component, ...]) -> tupl
             flags = dict(read_flags(files, files.host_path(Path(component.place)), API_SERVER))
         except (OSError, ValueError) as problem:
             raise errors.InstallationUnclear(
-                "the API server's manifest cannot be read",
+                "cannot read the API server manifest",
                 where=component.place,
                 why=str(problem),
-                next_step="repair this file (`kubeadm init phase control-plane apiserver --config FILE` writes a new one from "
-                "the cluster's kubeadm configuration), then run the same command again",
+                next_step="fix this file (`kubeadm init phase control-plane apiserver --config FILE` regenerates it "
+                "from the cluster's kubeadm configuration), then rerun the command",
             ) from problem
     port = flags.get("secure-port", "")
     return int(port) if port.isdigit() else DEFAULT_PORT, address_of(flags)
@@ -314,7 +314,7 @@ def why_api_server_unready(facts: HostFacts, host: Host, clock: Clock) -> str:
         for _ in poll(clock, timeout=ELECTION_SECONDS)
     )
     if not any(map(is_working, answers)):
-        return f"the API server of {facts.cluster_name} is not ready"
+        return f"the API server on {facts.cluster_name} is not ready"
     return why_kubectl_fails(host, clock)
 
 

@@ -41,7 +41,7 @@ def refuse_intact_data(etcd: Installation, host: Host) -> None:
     """Raise `InstallationUnclear` at the first sign."""
     for where, (why, remedy) in _signs(etcd, host):
         raise errors.InstallationUnclear(
-            "the state of etcd's data is unknown, because it may be intact and only out of etcd's reach",
+            "the etcd data may be intact but inaccessible to etcd, so its state is unknown",
             where=str(where),
             why=why,
             next_step=f"{remedy}, or add --skip-preflight",
@@ -80,18 +80,29 @@ def _signs(etcd: Installation, host: Host) -> Iterator[tuple[Path, Obstacle]]:
     assert data_dir is not None
     if point := unmounted_disk(host, data_dir, etcd.wal_dir):
         mount = (
-            "stop etcd, mount the disk, and start etcd: the data may be intact. If that disk is lost, remove its line "
-            "from /etc/fstab or its mount unit"
+            "stop etcd, mount the disk and start etcd again; the data may be intact. If the disk is lost, remove its "
+            "/etc/fstab entry or mount unit"
         )
-        why = "its disk is not mounted, although /etc/fstab or a mount unit names a disk for this directory"
+        why = "/etc/fstab or a mount unit specifies a disk for this directory, but the disk is not mounted"
         yield point, Obstacle(why, mount)
     if has_operating_system(data_dir):
-        yield data_dir, Obstacle("a disk with an operating system is mounted in its place", "mount etcd's disk instead")
+        yield (
+            data_dir,
+            Obstacle(
+                "a disk containing an operating system is mounted on this directory", "mount the etcd data disk instead"
+            ),
+        )
     if log := newer_log(data_dir, etcd.wal_dir, host.silent_mounts()):
-        why = "a newer write-ahead log of this member is in another directory"
+        why = "another directory contains a newer WAL for this member"
         yield log, Obstacle(why, "set --wal-dir to that directory")
     if _has_unsuitable_file_system(etcd, data_dir, host):
-        yield data_dir, Obstacle("etcd cannot work on its file system", "copy the data directory to a local disk")
+        yield (
+            data_dir,
+            Obstacle(
+                "the file system does not support the operations that etcd requires",
+                "copy the data directory to a local disk",
+            ),
+        )
 
 
 def _has_unsuitable_file_system(etcd: Installation, data_dir: Path, host: Host) -> bool:

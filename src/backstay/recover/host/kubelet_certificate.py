@@ -59,7 +59,7 @@ def renew(files: HostFiles, now: datetime, disk: Disk) -> None:
         return
     issuer = _read_issuer(files)
     if issuer is None or not can_renew(files, expired):
-        raise errors.RepairRefused("this host cannot sign a certificate for the kubelet", where=expired.path)
+        raise errors.RepairRefused("cannot sign a kubelet certificate on this host", where=expired.path)
     (name,) = expired.certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     validity = generate.Validity(expired.certificate.not_valid_before_utc, now + _VALID)
     link = files.path(expired.path)

@@ -24,11 +24,14 @@ def release_notices(source: Reading, files: HostFiles, found: EtcdHost) -> Itera
     listed = companions if isinstance(companions, Iterable) else ()
     if saved := _release_in(file.content for file in listed if file.listed.kind == MANIFEST):
         command = source.candidate.command_for_companions(f"kubernetes-{saved}")
-        where = f"`{command}` writes the saved ones into a new directory"
+        where = f"`{command}` extracts the saved manifests to a new directory"
     else:
-        saved, where = _release_by_kubeadm(source), "`kubeadm upgrade` keeps the earlier ones in /etc/kubernetes/tmp"
+        saved, where = (
+            _release_by_kubeadm(source),
+            "`kubeadm upgrade` keeps the previous manifests in /etc/kubernetes/tmp",
+        )
     if saved and saved != present:
-        yield f"this data is from Kubernetes {saved}, but the host keeps its manifests of {present}; {where}"
+        yield f"this data is from Kubernetes {saved}, but the host will keep its {present} manifests; {where}"
 
 
 def _release_in(manifests: Iterable[bytes]) -> str:

@@ -32,8 +32,8 @@ from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import LOCKED, Reading, caught
 from backstay.sources.stored import StoredSource
 
-_OF_TOKENS = "pods and pipelines with the token of a service account"
-_OF_AUTHORITY = "kubelets, users and other clients with a certificate or kubeconfig of that cluster"
+_OF_TOKENS = "pods and pipelines that use a service account token"
+_OF_AUTHORITY = "kubelets, users and other clients that use a certificate or kubeconfig from that cluster"
 _AUTHORITIES = ("/ca.crt", "/ca.pem")
 CLUSTER_KEYS = (*SERVICE_ACCOUNT_KEYS, *_AUTHORITIES)
 """The endings of the files that all control-plane hosts must share."""
@@ -101,17 +101,17 @@ class HostEvidence:
     def why_not_reinstalled(self) -> str:
         """Return why the host does not count as reinstalled, or an empty string if it does."""
         if self.name not in self.saved_names:
-            return f"{self.name} is not a control-plane node of the saved cluster"
+            return f"{self.name} is not a control-plane node of the backed-up cluster"
         if not self.is_unused:
-            return f"etcd on {self.name} does not hold a new, unused cluster"
+            return f"etcd on {self.name} is not a new, unused cluster"
         if self.kept_keys:
             return f"{self.name} still has the saved {self.kept_keys[0]}, so its other keys may have been rotated"
         if self.successors:
-            return f"the saved CA was replaced, as {self.successors[0]} shows"
+            return f"{self.successors[0]} shows that the saved CA has been replaced"
         if self.unread_backups:
             return f"{self.unread_backups[0]} could not be checked for a CA rotation"
         if self.absent_hosts:
-            return f"this plan does not cover {', '.join(self.absent_hosts)}"
+            return f"this plan does not include {', '.join(self.absent_hosts)}"
         return ""
 
 
@@ -180,10 +180,11 @@ def earlier_lockout(host: Host, files: HostFiles, now: datetime) -> Lockout:
 def undecided_error(doubt: str) -> BackstayError:
     """Return the error for a plan whose question about the keys nobody has answered."""
     return errors.SourceUnclear(
-        "the CA or the service account signing key differs from the backup, so you have to choose which to use",
+        "the CA or the service account signing key differs from the backup, so you must choose which to use",
         why=doubt,
-        next_step="run the same command with `--pki restore` to restore the saved keys, so that the nodes and users of the saved "
-        "cluster can connect; or with `--pki keep` to keep the current keys, for example if they replaced compromised ones",
+        next_step="rerun the command with `--pki restore` to restore the saved keys, so that the nodes and users of "
+        "the backed-up cluster can connect, or with `--pki keep` to keep the current keys, for example if they "
+        "replaced compromised ones",
     )
 
 
@@ -283,8 +284,8 @@ def _lost_flags(source: Reading, comparison: SourceComparison, saved: Files, fil
         return ()  # etcd was only emptied, so the operator has changed the flags
     command = (source.base or source).candidate.command_for_companions("saved-files")
     return (
-        f"the new installation has the saved keys, so it keeps its flags, but these differ from the backup: {', '.join(flags)}. "
-        f"`{command}` writes the saved manifests",
+        "the new installation already uses the saved keys, so its flags are kept, but these differ from the backup: "
+        f"{', '.join(flags)}. `{command}` extracts the saved manifests",
     )
 
 
@@ -295,8 +296,8 @@ def _irreplaceable(
     if not left:
         return ()
     return (
-        f"the saved keys cannot replace {', '.join(left)}, so {'; and '.join(dict.fromkeys(left.values()))} "
-        f"are locked out. `{backup.command_for_companions('saved-keys')}` writes the saved files",
+        f"{', '.join(left)} cannot be replaced with the saved keys, so {'; and '.join(dict.fromkeys(left.values()))} "
+        f"are locked out. `{backup.command_for_companions('saved-keys')}` extracts the saved files",
     )
 
 
@@ -315,9 +316,10 @@ def _without_saved_keys(source: Reading, member: LocalMember, *, needs_key: bool
         published = item.value if item is not None else b""
     if not member.has_other_authority(published):
         return ()
-    remedy = "put its keys, certificates and kubeconfigs back: this source does not have them"
+    remedy = "restore that cluster's keys, certificates and kubeconfigs, which this source does not contain"
     if needs_key:
-        remedy = "add the --identity that decrypts the saved keys"
+        remedy = "add --identity with the private key that decrypts the saved keys"
     return (
-        f"this host has another CA than the saved cluster, which locks out its nodes and users. To let them in, {remedy}",
+        "the CA on this host differs from the backed-up cluster's CA, so that cluster's nodes and users are locked "
+        f"out. To restore their access, {remedy}",
     )

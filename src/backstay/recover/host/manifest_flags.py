@@ -107,7 +107,7 @@ def restore_flags(saved: Files, present: Files, host: HostFiles, etcd_urls: Coll
     new = control_plane_manifests(present, saved)
     programs = [program for program in CONTROL_PLANE if program in old and program in new]
     other_releases = {
-        program: f"the backup is from {name} {old[program].minor_release}, and this host runs {new[program].minor_release}"
+        program: f"the backup is from {name} {old[program].minor_release}, but this host runs {new[program].minor_release}"
         for program, name in ((API_SERVER, "Kubernetes"), (ETCD, ETCD))
         if program in programs and _is_other_release(old[program], new[program])
     }
@@ -166,7 +166,7 @@ class _Merge:
             if name in self.old.flags:
                 by_reason.setdefault(reason, []).append(f"--{name}")
         omitted = (
-            f"not restored for {self.program}, because {reason}: {', '.join(listed)}"
+            f"these {self.program} flags are not restored because {reason}: {', '.join(listed)}"
             for reason, listed in by_reason.items()
         )
         return FlagChange(files, tuple(omitted))
@@ -188,7 +188,7 @@ class _Merge:
 
     def _why_not_restored(self, name: str) -> str:
         if self.new.container.program != self.program:
-            return "its manifest starts it through another program"
+            return "its manifest starts it through a wrapper"
         if self.other_release and not _PORTABLE_FLAGS.fullmatch(name):
             return self.other_release
         if name in ("etcd-servers", "etcd-servers-overrides"):
@@ -198,7 +198,7 @@ class _Merge:
         for _, inside in file_flags(self.old.flags.get(name, ())):
             path = self.old.container.on_host(inside) or inside
             if path not in self.saved and not self.host.is_present(path):
-                return f"neither this host nor the backup has {path}"
+                return f"{path} is missing from both this host and the backup"
         return ""
 
     def _files_of(self, words: Sequence[str]) -> dict[str, bytes]:

@@ -75,7 +75,7 @@ class FilesOfNewHost(HostFiles):
         """What a person must do after the recovery."""
         reminders = list(self.relocation.reminders) if self.relocation is not None else []
         if not any(file_status.glob(self.path("/etc/systemd/system"), f"*.wants/{KUBELET}*")):
-            reminders.insert(0, f"let the kubelet start at boot: `{suggest(ROUTINE, 'sudo systemctl enable kubelet')}`")
+            reminders.insert(0, f"enable the kubelet at boot: `{suggest(ROUTINE, 'sudo systemctl enable kubelet')}`")
         return tuple(reminders)
 
     def credentials(self, installed: Credentials) -> Credentials:
@@ -124,19 +124,20 @@ def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: 
     found = discover(host.root, files=staged)
     if distribution := distribution_name(found):
         raise errors.LayoutUnsupported(
-            f"the backup is of {distribution}, which backstay cannot install on a new host",
-            next_step=f"add {fragment('--for {}', distribution)} on that host: backstay then prepares the restore with the "
-            "keys and settings in the backup, and prints the commands",
+            f"this is a {distribution} backup, which backstay cannot install on a new host",
+            next_step=f"add {fragment('--for {}', distribution)} on that host, so that backstay prepares the restore "
+            "using the keys and settings in the backup and prints the commands to run",
         )
     etcd = found.chosen
     if etcd is None or etcd.data_dir is None:
         raise errors.CompanionsMissing(
-            "this host has no control plane, and the backup lacks the manifests and certificates to install one",
+            "this host has no control plane, and the backup does not contain the manifests and certificates needed "
+            "to install one",
             next_step=advice(
-                "if you start etcd or `backstay serve` by hand, start it as usual, even with an empty directory. For Kubernetes, "
-                "copy /etc/kubernetes to this host from another backup, or from the disk of the old host if you can "
-                "still read that disk. Then run the same command again. To get only etcd's data, run `backstay restore REPO "
-                "--to restored/`"
+                "if you run etcd or `backstay serve` manually, start it as usual, even with an empty directory. For "
+                "Kubernetes, copy /etc/kubernetes to this host from another backup, or from the old host's disk if "
+                "it is still readable. Then rerun the command. To restore only the etcd data, run `backstay restore "
+                "REPO --to restored/`"
             ),
         )
     missing = _missing_addresses(host, etcd)
@@ -155,11 +156,11 @@ def _relocated(
     relocated = relocate({file.listed.path: file.content for file in companions}, relocation, now)
     if relocated.unsigned:
         raise errors.CompanionsMissing(
-            f"cannot issue a certificate for {relocation.address}, because the backup lacks the key of its CA",
+            f"cannot issue a certificate for {relocation.address} because the backup does not contain the CA's private key",
             where=relocated.unsigned[0],
             next_step=advice(
-                "give this host the address {}; or install the files that `backstay restore "
-                "REPO --companions DIR` writes, with certificates from your CA",
+                "assign the address {} to this host, or extract the files with `backstay restore REPO --companions "
+                "DIR` and install them with certificates issued by your CA",
                 relocation.old_address,
             ),
         )
@@ -178,18 +179,22 @@ def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:
     """Why the control plane of the backup could not run on this host, each with the remedy."""
     if missing := _missing_addresses(host, etcd):
         yield Obstacle(
-            f"etcd listens on {', '.join(missing)}, and this host has no such address",
-            "give this host the address of the lost host, or a default route: then backstay uses the address of that route",
+            f"etcd listens on {', '.join(missing)}, which is not an address of this host",
+            "assign the lost host's address to this host, or add a default route so that backstay can use that "
+            "route's address",
         )
     if etcd.manifest is None:
         yield Obstacle(
-            f"etcd ran as {etcd.unit or etcd.kind.value}, and on a new host backstay starts only static pods",
+            f"etcd ran as {etcd.unit or etcd.kind.value}, but backstay can only start static pods on a new host",
             advice(
-                "install etcd as it was; `backstay restore REPO --companions DIR` gets its settings and certificates"
+                "install etcd the same way as before; `backstay restore REPO --companions DIR` extracts its "
+                "configuration and certificates"
             ),
         )
     elif host.units is not None and host.units.state(KUBELET) is UnitState.ABSENT:
-        yield Obstacle("this host has no kubelet", "install the kubelet, in the release that the cluster had")
+        yield Obstacle(
+            "the kubelet is not installed on this host", "install the kubelet version that the cluster was running"
+        )
 
 
 def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterator[str]:
@@ -197,13 +202,16 @@ def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterato
     if files.relocation is not None:
         yield str(files.relocation)
     if replaced := [file.path for file in files.to_install() if file.replaces]:
-        yield f"these files are replaced by those of the backup, and kept beside the journal: {', '.join(replaced)}"
+        yield (
+            "these files will be replaced from the backup, and the originals saved next to the recovery journal: "
+            f"{', '.join(replaced)}"
+        )
     with contextlib.suppress(OSError, ValueError):
         name = files.read("/etc/hostname").strip().lower()
         if etcd.name not in (name, name.partition(".")[0]):
             yield (
-                f"this host is called {name}, but the lost node was {etcd.name}: the control plane will run, but the kubelet "
-                "cannot report to it until you give this host that name and restart the kubelet"
+                f"this host is named {name}, but the lost node was {etcd.name}: the control plane will run, but the "
+                "kubelet cannot report to it until you rename this host and restart the kubelet"
             )
     if expired := [
         files.staged.host_path(path)
@@ -211,8 +219,8 @@ def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterato
         if _has_expired(path, now)
     ]:
         yield (
-            f"these certificates have expired: {', '.join(expired)}; when the recovery waits for etcd or the API server, run "
-            "`sudo kubeadm certs renew all`"
+            f"these certificates have expired: {', '.join(expired)}; run `sudo kubeadm certs renew all` while the "
+            "recovery is waiting for etcd or the API server"
         )
 
 
@@ -220,8 +228,10 @@ def with_installation(steps: Sequence[PlannedStep], files: Sequence[HostFile], *
     """The steps for a host on which nothing runs yet: it needs no stop, and gets its files `before` that step."""
     folders = sorted({"/".join(file.path.split("/")[: 4 if file.path.startswith("/var/") else 3]) for file in files})
     added = {
-        before: PlannedStep("files", f"install {counted(len(files), 'file')} of the backup: {', '.join(folders)}", 1.0),
-        ETCD: PlannedStep("kubelet", "restart the kubelet with its settings", 5.0),
+        before: PlannedStep(
+            "files", f"install {counted(len(files), 'file')} from the backup: {', '.join(folders)}", 1.0
+        ),
+        ETCD: PlannedStep("kubelet", "restart the kubelet with the restored configuration", 5.0),
     }
     return [new for step in steps for new in (added.get(step.name), step) if new is not None and new.name != "stop"]
 

@@ -81,20 +81,20 @@ def refuse_obstacles(
     if log_directory is not None and os.path.ismount(log_directory):
         dangers.append(
             Obstacle(
-                f"etcd's log directory {log_directory} is a mount point, so backstay cannot move it aside",
-                f"set --wal-dir to a directory inside {log_directory}",
+                f"etcd's WAL directory {log_directory} is a mount point, so backstay cannot move it aside",
+                f"set --wal-dir to a subdirectory of {log_directory}",
             )
         )
     if problems := dangers if skip else [*obstacles, *dangers]:
-        anyway = "" if dangers else ". To recover in spite of this, add --skip-preflight"
+        anyway = "" if dangers else ". To recover anyway, add --skip-preflight"
         raise errors.StartPrevented(
-            "the control plane would be unable to start again, so backstay has not stopped it",
+            "the control plane would fail to restart, so it was not stopped",
             where=str(etcd.found_in),
             why="; ".join(why for why, _ in problems),
-            next_step=f"{'; '.join(dict.fromkeys(step for _, step in problems))}; then run the same command again{anyway}",
+            next_step=f"{'; '.join(dict.fromkeys((step for _, step in problems)))}; then rerun the command{anyway}",
         )
     return (
-        *(f"the control plane may not start again (--skip-preflight): {why}; {step}" for why, step in obstacles),
+        *(f"the control plane may fail to restart (--skip-preflight): {why}; {step}" for why, step in obstacles),
         *(_image_warnings(host, images) if images is not None else ()),
         *(_warnings_about_other_pods(host, discovery) if images is not None and images.answers else ()),
     )
@@ -102,18 +102,21 @@ def refuse_obstacles(
 
 def _image_warnings(host: Host, state: ImageState) -> Iterator[str]:
     if state.answers is None and (state.endpoint or host.units is not None):
-        asked = f"the container runtime at {state.endpoint} cannot be asked: " if state.endpoint else ""
-        yield f"it is unknown whether this host has the images of the control plane: {asked}{state.why}"
+        asked = f"cannot query the container runtime at {state.endpoint}: " if state.endpoint else ""
+        yield f"could not check whether the control-plane images are present on this host: {asked}{state.why}"
     for image in state.images:
         if state.answers and image.is_present is None:
-            yield "this host has a pause image, but it is unknown whether the container runtime needs another version"
+            yield "a pause image is present, but it may not be the version that the container runtime requires"
         if image.is_always_pulled:
-            yield f"the kubelet asks the registry for {image} at each start (imagePullPolicy), so the registry must answer"
+            yield (
+                f"the kubelet contacts the registry for {image} on every start (imagePullPolicy), so the registry "
+                "must be reachable"
+            )
     if state.is_collecting and state.disk is not None:
         yield (
-            f"{state.disk.mount_point} is so full ({size_text(state.disk.available)} of {size_text(state.disk.total)} are free) "
-            "that the kubelet deletes unused images, and may delete those of the control plane while it is stopped: if this "
-            "host cannot download them again, make more room first"
+            f"{state.disk.mount_point} is so full ({size_text(state.disk.available)} of {size_text(state.disk.total)} "
+            "free) that the kubelet is garbage-collecting unused images and may delete the control-plane images "
+            "while their pods are stopped: if this host cannot pull them again, free up disk space first"
         )
 
 
@@ -125,16 +128,16 @@ def _warnings_about_other_pods(host: Host, discovery: EtcdHost) -> Iterator[str]
         for image in state.missing:
             if not image.is_pause:
                 yield (
-                    f"this host does not have {image}, so {' and '.join(image.needed_by)} cannot start again if it ends: "
-                    f"download it with `{state.pull_command(image)}`"
+                    f"{image} is not present on this host, so {' and '.join(image.needed_by)} cannot restart after "
+                    f"exiting: pull the image with `{state.pull_command(image)}`"
                 )
 
 
 def _unit_obstacles(host: Host, etcd: Installation, components: tuple[Component, ...]) -> Iterator[Obstacle]:
     if host.units is not None and etcd.unit and all(component.name != ETCD for component in components):
         yield Obstacle(
-            why=f"systemd does not report the unit {etcd.unit}, so backstay can neither stop nor start etcd",
-            remedy="ask `systemctl status` about this unit: it may be masked or not loaded, or systemd may not answer",
+            why=f"systemd does not list the unit {etcd.unit}, so backstay cannot stop or start etcd",
+            remedy="check the unit with `systemctl status`: it may be masked or not loaded, or systemd may not be responding",
         )
 
 
@@ -148,9 +151,9 @@ def _refused_settings(host: Host, etcd: Installation) -> Iterator[Obstacle]:
     reasons = [why for _, why in refusals(etcd, release, host.addresses())] if release else []
     log = None if reasons else read_log_in_time(host, etcd)
     if log is not None and (logged := refusal_in_log(etcd, log.lines)):
-        reasons.append(f"etcd has logged: {logged}")
+        reasons.append(f"etcd logged: {logged}")
     for why in reasons:
-        yield Obstacle(why, advice("correct the settings of etcd: `sudo backstay doctor` shows how"))
+        yield Obstacle(why, advice("fix the etcd configuration; run `sudo backstay doctor` for instructions"))
 
 
 def _conflicting_programs(
@@ -183,21 +186,24 @@ def _conflicting_programs(
     for listener in listeners:
         if listener.pid is not None and listener.pid not in own and listener.pid in names:
             who = f"process {listener.pid} ({names[listener.pid]})"
-            yield Obstacle(why=f"{who} listens on etcd's port {listener.port}", remedy=f"end process {listener.pid}")
+            yield Obstacle(
+                why=f"{who} is listening on etcd's port {listener.port}", remedy=f"stop process {listener.pid}"
+            )
     if lock is not None and lock.pid not in {*own, os.getpid()} and names.get(lock.pid, ETCD) != ETCD:
         yield Obstacle(
-            why=f"process {lock.pid} ({names[lock.pid]}) has locked etcd's database", remedy=f"end process {lock.pid}"
+            why=f"process {lock.pid} ({names[lock.pid]}) holds a lock on the etcd database",
+            remedy=f"stop process {lock.pid}",
         )
 
 
 def _unsupervised_etcd(pid: int, *, has_lost_files: bool) -> Obstacle:
     """If the files of a running etcd were deleted, the process has the only copy of its data."""
-    why = f"the etcd of this host runs as process {pid}, and backstay finds nothing that stops and starts it"
+    why = f"etcd is running as process {pid}, but backstay cannot find a supervisor to stop and start it"
     if not has_lost_files:
-        return Obstacle(why, "stop etcd in the way that it was started")
+        return Obstacle(why, "stop etcd using the same method that started it")
     remedy = (
-        "do not stop etcd yet, because its files are deleted: first save its data with "
-        "`sudo backstay snapshot save /var/tmp/etcd.db`. Only then stop etcd, and add that file with --from"
+        "do not stop etcd yet, because its files have been deleted: first save its data with `sudo backstay snapshot "
+        "save /var/tmp/etcd.db`, then stop etcd and specify that file with --from"
     )
     return Obstacle(why, advice(remedy))
 
@@ -210,17 +216,19 @@ def _dangerous_mounts(host: Host, etcd: Installation) -> Iterator[Obstacle]:
         disk = host.disk(path) if file_status.is_dir(path) else None
         if disk is not None and disk.mount_point == str(path):
             yield Obstacle(
-                why=f"a file system with the old data is mounted at {path}, and would hide the restored data after a reboot",
-                remedy=f"mount this file system at {data} instead, with `member` as a directory in it",
+                why=f"a file system containing the old data is mounted at {path} and would hide the restored data "
+                "after a reboot",
+                remedy=f"mount this file system at {data} instead, with `member` as a subdirectory",
             )
 
 
 def _dangerous_flags(etcd: Installation) -> Iterator[Obstacle]:
     """A flag that some guides recommend when the quorum is lost, and that people forget to remove."""
     if etcd_flags.is_on(etcd.flags, "force-new-cluster"):
-        place = "the command line that starts etcd" if etcd.start_command else etcd.found_in
+        place = "etcd's command line" if etcd.start_command else etcd.found_in
         yield Obstacle(
-            why="etcd runs with --force-new-cluster: each start removes all other members, and loses writes that only they have",
+            why="etcd is configured with --force-new-cluster, so every start removes all other members and loses any "
+            "writes that exist only on them",
             remedy=f"remove --force-new-cluster from {place}",
         )
 
@@ -252,10 +260,10 @@ def _certificate_obstacles(
     renew = (
         "renew the certificates: `kubeadm certs renew all`"
         if file_status.is_dir(discovery.manifests) and not discovery.is_standalone
-        else "get a new certificate from its certificate authority"
+        else "obtain a new certificate from the issuing CA"
     )
     if discovery.k0s is not None:
-        renew = "restart k0s, which then issues new certificates"
+        renew = "restart k0s so that it issues new certificates"
     for paths in certificate_paths:
         certificate = certificate_files.read(paths)
         if certificate.problem and not certificate.may_need_sudo:

@@ -28,7 +28,9 @@ from backstay.https.loopback import is_loopback
 from backstay.verdict.description import describe, describe_links
 from backstay.verdict.verdicts import Members, Reconnect
 
-_SAME_AUTHORITY = "give all members the same --peer-trusted-ca-file, and peer certificates from that CA"
+_SAME_AUTHORITY = (
+    "configure all members with the same --peer-trusted-ca-file and with peer certificates issued by that CA"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,7 +92,8 @@ def handshake_obstacles(cluster: Sequence[PeerSettings], etcd: Installation, fil
     for member in cluster:
         if (failed := try_peer(member.urls, etcd, files)) is not None:
             remedies = {
-                Fault.SILENT: f"let this host reach {failed.url}: check the firewall, and --listen-peer-urls of {member.name}",
+                Fault.SILENT: f"make {failed.url} reachable from this host: check the firewall "
+                f"and --listen-peer-urls on {member.name}",
                 Fault.THEIR_CERTIFICATE: _new_certificate_for(member.name),
             }
             why = f"{etcd.name} cannot connect to {member.name} at {failed.url}: {failed.why}"
@@ -106,39 +109,45 @@ def refuse_unreachable(
     if obstacles and not skip:
         remedies = "; ".join(dict.fromkeys(remedy for _, remedy in obstacles))
         raise kind(
-            "the members would be unable to start or to reach each other, so backstay has not stopped them",
+            "the members would be unable to start or to reach each other, so they were not stopped",
             why="; ".join(why for why, _ in obstacles),
-            next_step=f"{remedies}; then run the same command again. To recover in spite of this, add --skip-preflight",
+            next_step=f"{remedies}; then rerun the command. To recover anyway, add --skip-preflight",
         )
     return tuple(
-        f"the members may not reach each other (--skip-preflight): {why}; {remedy}" for why, remedy in obstacles
+        f"the members may be unable to reach each other (--skip-preflight): {why}; {remedy}"
+        for why, remedy in obstacles
     )
 
 
 def network_refusal(verdict: Reconnect, members: Members, doctor: Command) -> errors.BackstayError:
     """The error of `recover` for the verdict that only the network is in the way. `members` are all members."""
     return errors.StartPrevented(
-        f"a recovery cannot help, so nothing was stopped: {describe(verdict)}",
+        f"a recovery would not fix this problem, so nothing was stopped: {describe(verdict)}",
         why=describe_links(members),
-        next_step=advice("{}. `{}` looks for other causes", OPEN_THE_PORTS, doctor),
+        next_step=advice("{}. Run `{}` to check for other causes", OPEN_THE_PORTS, doctor),
     )
 
 
 def _new_certificate_for(name: str) -> str:
-    return advice("give {} a new peer certificate: `sudo backstay doctor` on its host shows how", name)
+    return advice("issue a new peer certificate for {}; run `sudo backstay doctor` on its host for instructions", name)
 
 
 def _new_peer_url_for(member: PeerSettings) -> str:
     if member.urls == (DEFAULT_PEER_URL,) and not member.listen_urls:  # the list of a cluster that a restore has made
-        return advice("on the host of {}, run `sudo backstay doctor --fix --cause server-address-old`", member.name)
-    return advice("give {} a peer URL with an address of its host: `sudo backstay doctor` there shows how", member.name)
+        return advice(
+            "on the host that runs {}, run `sudo backstay doctor --fix --cause server-address-old`", member.name
+        )
+    return advice(
+        "change the peer URL of {} to an address of its host; run `sudo backstay doctor` on that host for instructions",
+        member.name,
+    )
 
 
 def _of_start(member: PeerSettings) -> Iterator[Obstacle]:
     if absent := ", ".join(member.absent_addresses):
         yield Obstacle(
             f"{member.name} would listen on {absent}, which is not an address of its host",
-            advice("correct the addresses of {}: `sudo backstay doctor` on its host shows how", member.name),
+            advice("correct the addresses of {}; run `sudo backstay doctor` on its host for instructions", member.name),
         )
 
 
@@ -155,8 +164,8 @@ def _of_listener(member: PeerSettings) -> Iterator[Obstacle]:
         and all(misses(url, own) for url in member.urls for own in member.listen_urls)
     ):
         yield Obstacle(
-            f"the other members look for {member.name} at {member.urls[0]}, but it listens on {', '.join(member.listen_urls)}",
-            f"correct --listen-peer-urls of {member.name}",
+            f"the other members expect {member.name} at {member.urls[0]}, but it listens on {', '.join(member.listen_urls)}",
+            f"correct --listen-peer-urls on {member.name}",
         )
 
 
@@ -164,7 +173,9 @@ def _of_certificate(member: PeerSettings, now: datetime) -> Iterator[Obstacle]:
     for leaf in _presented(member)[:1]:
         hosts, usages, faults = [host_of(url) for url in member.urls], usages_of(leaf), []
         if not any(is_valid_for(names_of(leaf), host) for host in hosts):
-            faults.append(f"is not valid for {hosts[0]}, only for {', '.join(sorted(names_of(leaf))) or 'no name'}")
+            faults.append(
+                f"is not valid for {hosts[0]} (it is valid for: {', '.join(sorted(names_of(leaf))) or 'no names'})"
+            )
         if now >= leaf.not_valid_after_utc:
             faults.append(f"expired on {leaf.not_valid_after_utc:%Y-%m-%d}")
         if now < leaf.not_valid_before_utc:
@@ -172,9 +183,9 @@ def _of_certificate(member: PeerSettings, now: datetime) -> Iterator[Obstacle]:
         if usages == ("client",) or (
             usages == ("server",) and member.authorities and not member.has_client_certificate
         ):
-            faults.append(f"is valid only for a {usages[0]}")
+            faults.append(f"is valid only for {usages[0]} authentication")
         if faults:
-            why = f"the peer certificate of {member.name} {', and '.join(faults)}"
+            why = f"the peer certificate of {member.name} {' and '.join(faults)}"
             yield Obstacle(why, _new_certificate_for(member.name))
 
 
@@ -182,14 +193,19 @@ def _of_connection(member: PeerSettings, other: PeerSettings) -> Iterator[Obstac
     """Why `other` could not connect to `member`."""
     if shared := sorted({*member.urls} & {*other.urls}):
         names = " and ".join(sorted((member.name, other.name)))
-        yield Obstacle(f"{names} have the same peer URL, {shared[0]}", f"give {names} peer URLs of their own hosts")
+        yield Obstacle(
+            f"{names} have the same peer URL, {shared[0]}",
+            f"configure {names} with peer URLs that point to their respective hosts",
+        )
     elif _is_local(member) and other.urls and not _is_local(other):
         yield Obstacle(
             f"no other host can reach {member.name} at its peer URL {member.urls[0]}",
             _new_peer_url_for(member),
         )
     if (chain := _presented(member)) and other.authorities and not is_trusted(chain, _parse(other.authorities)):
-        yield Obstacle(f"{other.name} does not trust the CA of the peer certificate of {member.name}", _SAME_AUTHORITY)
+        yield Obstacle(
+            f"{other.name} does not trust the CA that issued the peer certificate of {member.name}", _SAME_AUTHORITY
+        )
 
 
 def _of_release(member: PeerSettings, cluster: Sequence[PeerSettings]) -> Iterator[Obstacle]:
@@ -198,8 +214,8 @@ def _of_release(member: PeerSettings, cluster: Sequence[PeerSettings]) -> Iterat
     own, wanted = version_numbers(member.version)[:2], version_numbers(release)[:2]
     if len(own) == len(wanted) == 2 and not wanted <= own <= (wanted[0], wanted[1] + 1):
         yield Obstacle(
-            f"etcd {member.version} on {member.name} cannot join a cluster of etcd {release}",
-            f"install etcd {release} for {member.name}",
+            f"etcd {member.version} on {member.name} cannot join an etcd {release} cluster",
+            f"install etcd {release} on {member.name}",
         )
 
 

@@ -50,18 +50,21 @@ class Relocation:
     address: str
 
     def __str__(self) -> str:
-        return f"this host becomes {self.name} at {self.address}, with the settings of {self.old_name} and new certificates"
+        return (
+            f"this host will become {self.name} at {self.address}, using the configuration of {self.old_name} and new "
+            "certificates"
+        )
 
     @property
     def reminders(self) -> tuple[str, ...]:
         """What a person must do outside of this host."""
         mark = suggest(ROUTINE, "sudo kubeadm init phase mark-control-plane --node-name {}", self.name)
         return (
-            f"let the load balancer, or the DNS name of the control plane, lead to {self.address}",
-            "if workers use the address of a lost host, replace it: in /etc/kubernetes/kubelet.conf of each worker, and in the "
-            "ConfigMaps kube-proxy, kubeadm-config and cluster-info",
-            f"if the Node {self.name} is new, give it the label and the taint of a control plane: {mark}",
-            "delete the Nodes whose hosts are lost",
+            f"point the load balancer or the control-plane DNS name to {self.address}",
+            "if workers use the address of a lost host, update it in /etc/kubernetes/kubelet.conf on each worker and "
+            "in the kube-proxy, kubeadm-config and cluster-info ConfigMaps",
+            f"if Node {self.name} is new, add the control-plane label and taint: {mark}",
+            "delete the Node objects of the lost hosts",
         )
 
     def adapt(self, text: str) -> str:

@@ -61,7 +61,7 @@ def _token(cluster: Membership) -> str:
 
 def _wait_applied(cluster: Membership, learner: Client, index: int) -> None:
     def complain() -> None:
-        raise errors.ClusterUnavailable("the learner has not applied the whole log yet")
+        raise errors.ClusterUnavailable("the learner has not applied the entire Raft log yet")
 
     def has_applied() -> bool:
         try:
@@ -69,7 +69,7 @@ def _wait_applied(cluster: Membership, learner: Client, index: int) -> None:
         except errors.EndpointUnreachable as problem:
             raise _LearnerLeft from problem
 
-    cluster.until(has_applied, complain, "comparing the learner")
+    cluster.until(has_applied, complain, "verifying the learner's data")
 
 
 def _find_difference(wanted: RangeResult, own: Client, *, serializable: bool) -> str:
@@ -79,7 +79,7 @@ def _find_difference(wanted: RangeResult, own: Client, *, serializable: bool) ->
     except errors.RevisionFuture:
         return f"it has not reached revision {revision}"
     ours, theirs = ([(item.key, item.mod_revision) for item in answer.items] for answer in (found, wanted))
-    return "" if (ours, found.count) == (theirs, wanted.count) else f"it has other keys at revision {revision}"
+    return "" if (ours, found.count) == (theirs, wanted.count) else f"its keys differ at revision {revision}"
 
 
 def _first_keys(client: Client, revision: int = 0, *, serializable: bool = False) -> RangeResult:

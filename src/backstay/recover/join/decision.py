@@ -49,10 +49,10 @@ def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
     if prints_steps and serving and not own.serves:
         # Only backstay's own steps pass the guard, so printed ones must not replace a cluster unless a person names the data.
         raise errors.ClusterHealthy(
-            f"the cluster still works on {names_of(serving)}, but this host has data that it lacks",
+            f"the cluster is still available on {names_of(serving)}, but this host has data that is missing from the cluster",
             next_step=advice(
-                "to keep the data of that cluster, run `sudo backstay recover --join {}`. To replace it on all hosts, name "
-                "the right data with --from",
+                "to keep that cluster's data, run `sudo backstay recover --join {}`. To replace the data on all "
+                "hosts, specify the correct source with --from",
                 join_url_of(serving[0]),
             ),
         )
@@ -62,8 +62,8 @@ def decide_join(state: ClusterState, *, prints_steps: bool) -> JoinDecision:
 def compare_members(hosts: str) -> str:
     """The advice for members that serve different data. A majority may be wrong: two emptied members agree with each other."""
     return advice(
-        "do not compact, defragment or restart etcd. `backstay recover --hosts {}` shows the data of each member, and asks which "
-        "one is right",
+        "do not compact, defragment or restart etcd. Run `backstay recover --hosts {}` to review each member's data "
+        "and choose the correct one",
         hosts,
     )
 
@@ -76,8 +76,10 @@ def printed_join_warnings(state: ClusterState, url: str) -> list[str]:
     own = state.members[0]
     if not members_to_confirm(state, [own], kept=serving_without(own, state.members)):
         return []
-    why = "serves" if own.serves else "has acknowledged writes that the serving members lack"
-    return [f"etcd on this host {why}, and these steps replace its data: first make sure that {url} has the right data"]
+    why = "is serving requests" if own.serves else "has acknowledged writes that are missing from the healthy members"
+    return [
+        f"etcd on this host {why}, and these steps will replace its data: first make sure that {url} has the correct data"
+    ]
 
 
 def _hosts_of(members: Members) -> str:
@@ -88,7 +90,8 @@ def _other_data_warning(serving: Members) -> str:
     if not serving or serving[0].open_break:
         return ""
     return advice(
-        "etcd on {} serves other data than this host has. To keep that data instead, run `sudo backstay recover --join {}`",
+        "the data served by etcd on {} differs from the data on this host. To keep that data instead, run `sudo "
+        "backstay recover --join {}`",
         names_of(serving),
         join_url_of(serving[0]),
     )

@@ -105,7 +105,7 @@ def gather_join(
         new_files=options.new_files,
         credentials=options.credentials,
     )
-    progress.begin("asking the members", None)
+    progress.begin("querying the members", None)
     credentials = host_facts.etcd.credentials
     if options.new_files is not None:
         credentials = options.new_files.credentials(credentials)
@@ -117,9 +117,9 @@ def gather_join(
     replaced = _member_to_replace(options, old, answer.members)
     if options.new_files is not None and replaced is not None and any(map(accepts, replaced.peer_urls)):
         raise errors.JoinRefused(
-            f"this new host would take the place of {replaced.name}, but that member still runs",
+            f"this new host would replace {replaced.name}, but that member is still running",
             where=", ".join(replaced.peer_urls),
-            next_step="give this host a name and an address of its own, or add it with `kubeadm join --control-plane`",
+            next_step="give this host a unique name and address, or add it with `kubeadm join --control-plane`",
         )
     others = tuple(
         member
@@ -128,12 +128,12 @@ def gather_join(
     )
     if not others:
         raise errors.JoinRefused(
-            "the cluster at this URL has no member except this host",
+            "this host is the only member of the cluster at this URL",
             where=options.url,
-            why="to join, this host must copy all data from another member",
+            why="to join, this host must replicate all data from another member",
             next_step=advice(
-                "check the URL in --join: it must lead to a cluster that runs on another host. To recover a cluster of "
-                "only one member, run `sudo backstay recover` without --join"
+                "check that the --join URL points to a cluster running on another host. To recover a single-member "
+                "cluster, run `sudo backstay recover` without --join"
             ),
         )
     _refuse_halving(replaced, others)
@@ -169,7 +169,7 @@ def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
     """Raise `ClusterHealthy` if the member of this host serves, or has writes that the cluster lacks, unless its name is typed."""
     if facts.why_healthy and cluster_name != facts.cluster_name:
         raise errors.ClusterHealthy(
-            f"the member `{facts.cluster_name}` is healthy, or has data of its own",
+            f"member `{facts.cluster_name}` is healthy or has data that the cluster does not have",
             where=facts.etcd.endpoint,
             why=facts.why_healthy,
             next_step=f"to replace its data anyway, add {fragment('--cluster-name {}', facts.cluster_name)}",
@@ -189,13 +189,13 @@ def _no_answer_error(options: JoinOptions, problem: BackstayError) -> BackstayEr
     """The error if the cluster lists no members: it has no majority, or nobody answers."""
     if isinstance(problem, WITHOUT_LEADER):
         return errors.JoinRefused(
-            "the cluster has no majority, so it cannot accept a new member",
+            "the cluster has no quorum, so it cannot accept a new member",
             where=options.url,
             why=problem.why or problem.what,
             next_step=advice(
-                "start the stopped members. If too many members are lost for good, create a new cluster. To begin, run "
-                "`sudo backstay recover --look` on each remaining host. The host that prints the highest `last=` then creates "
-                "the new cluster. For all steps, see docs/guide/votes-by-hand.md"
+                "start the stopped members. If too many members are permanently lost, create a new cluster: run "
+                "`sudo backstay recover --look` on each remaining host, then create the cluster on the host that "
+                "prints the highest `last=` value. For the full procedure, see docs/guide/votes-by-hand.md"
             ),
         )
     return problem
@@ -205,16 +205,16 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
     known = ", ".join(f"{member.name or 'not started'} {hex_id(member.member_id)}" for member in members)
     if options.founder and options.founder not in {hex_id(member.member_id) for member in members}:
         raise errors.FounderUnknown(
-            f"the cluster at this URL is not the recovered cluster: no member has the id {options.founder}",
+            f"the cluster at this URL is not the recovered cluster: it has no member with ID {options.founder}",
             where=options.url,
-            why=f"the names and ids of its members are: {known}",
-            next_step="check --join and --founder: copy the command from the report on the host that was recovered first",
+            why=f"its member names and IDs are: {known}",
+            next_step="check --join and --founder; copy the command from the recovery report on the first recovered host",
         )
     if waits and not options.founder:
         raise errors.FounderUnknown(
-            "--founder is missing: specify the id of a member of the recovered cluster",
+            "--founder is required: specify the ID of a member of the recovered cluster",
             where="--founder",
-            why=f"{options.url} may still belong to the old cluster, which this host must not join; the members there are {known}",
+            why=f"{options.url} may still belong to the old cluster, which this host must not join; its members are {known}",
         )
 
 
@@ -224,12 +224,12 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
     old = set(stored(host_facts.data_directory).ids.values())
     if founder and (left := [member for member in members if member.member_id in old]):
         raise errors.HostBound(
-            f"this host must not join the old cluster, because you decided with --stand-by that {founder} creates a new cluster",
+            f"this host must not join the old cluster because --stand-by designated {founder} to create a new one",
             where=options.url,
-            why=f"the cluster at this URL is the old one: its member {left[0].name} still has its old id, but the members of a "
-            "recovered cluster get new ids",
-            next_step=f"when {founder} has created the new cluster, join it: the recovery report on {founder} ends with the "
-            "command for that",
+            why=f"the cluster at this URL is the old cluster: member {left[0].name} still has its old ID, whereas the "
+            "members of a recovered cluster get new IDs",
+            next_step=f"wait until {founder} has created the new cluster, then run the join command shown at the end "
+            "of its recovery report",
         )
 
 
@@ -245,15 +245,15 @@ def _member_to_replace(options: JoinOptions, old: OldCluster, members: Sequence[
         return named
     if named is not None and not options.replaces:
         raise errors.JoinRefused(
-            f"the cluster already has a member `{name}` with another address",
+            f"the cluster already has a member named `{name}` at a different address",
             where=", ".join(named.peer_urls),
-            why=f"the etcd of this host is also called `{name}`, but has the address {', '.join(old.own.peer_urls)}",
-            next_step=f"if this host replaces the member with the other address, add {fragment('--replaces {}', name)}; if not, "
-            "change the --name of the etcd on this host",
+            why=f"the etcd member on this host is also named `{name}`, but its address is {', '.join(old.own.peer_urls)}",
+            next_step=f"if this host replaces that member, add {fragment('--replaces {}', name)}; otherwise, change "
+            "etcd's --name on this host",
         )
     if named is None and options.replaces:
         raise errors.Usage(
-            f"the cluster has no member `{name}`",
+            f"the cluster has no member named `{name}`",
             where="--replaces",
             why=f"its members are {', '.join(member.name or hex_id(member.member_id) for member in members)}",
         )
@@ -277,9 +277,10 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
         raise errors.JoinRefused(
             f"the old member {replaced.name} must be removed from the cluster before this host can join",
             where=", ".join(replaced.peer_urls),
-            why="the cluster has only two voting members. The join would stop the old member. The other member would then have no "
-            "majority, and could not change the list of members",
-            next_step=f"remove the old member while both members run: `{_leave_command(replaced)}`; then let this host join again",
+            why="the cluster has only two voting members. Joining would stop the old member, leaving the other "
+            "without the quorum required to change the membership",
+            next_step=f"remove the old member while both members are running: `{_leave_command(replaced)}`; then "
+            "retry the join",
         )
 
 
@@ -295,9 +296,9 @@ def _refuse_at_risk(
         raise errors.JoinRefused(
             f"another member is still joining the cluster: {candidate.name or candidate.peer_urls[0]}",
             where=candidate.peer_urls[0],
-            next_step="repeat this command when that member has joined: `backstay ctl member list` then shows it as started, "
-            "and not as a learner. If its join was interrupted, finish the join on its host. If its host is lost, remove the "
-            f"member with `{_leave_command(candidate)}` on a healthy host",
+            next_step="rerun this command after that member has joined (`backstay ctl member list` shows it as "
+            "started and not as a learner). If its join was interrupted, finish the join on its host. If its host is "
+            f"lost, remove the member by running `{_leave_command(candidate)}` on a healthy host",
         )
     healths = [located[other.member_id] for other in others]
     silent = [
@@ -306,11 +307,11 @@ def _refuse_at_risk(
     if silent:
         member, problem = silent[0]
         raise errors.JoinRefused(
-            f"the member {member.name} does not answer, so the cluster could lose its majority if this host joined now",
+            f"member {member.name} is not responding, so the cluster could lose quorum if this host joined now",
             where=str(located[member.member_id].endpoint),
             why=str(problem),
-            next_step=f"repair {member.name}, or remove that member for good with `{_leave_command(member)}` on a healthy "
-            "host; then let this host join again",
+            next_step=f"repair {member.name}, or permanently remove it by running `{_leave_command(member)}` on a "
+            "healthy host; then retry the join",
         )
     with contextlib.ExitStack() as opened:
         clients = {
@@ -337,7 +338,7 @@ def _why_guarded(
     if not members_to_confirm(state, state.members[:1], kept=state.members[1:]):
         return ""
     if not own.serves:
-        return "it has acknowledged writes that the cluster lacks"
+        return "it has acknowledged writes that are missing from the cluster"
     if serve_together(*state.members):
-        return "it answers reads"
-    return f"it serves a cluster of its own, which has {counted(own.revision, 'revision')}"
+        return "it is serving read requests"
+    return f"it is running as a separate cluster with {counted(own.revision, 'revision')}"

@@ -64,9 +64,9 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
     """The plan. Raises `TargetFull` if the disk has no room for a log."""
     if facts.disk is not None and facts.disk.available < 2 * LOG_BYTES:
         raise errors.TargetFull(
-            f"the disk has too little free space for `{facts.data_directory}`",
+            f"not enough disk space for `{facts.data_directory}`",
             where=facts.disk.mount_point,
-            next_step="make room on this disk, but do not delete or move etcd's files; then run the same command again",
+            next_step="free up space on this disk without deleting or moving etcd's files, then rerun the command",
         )
     identifier = began.strftime(ID_FORMAT)
     data_target, log_target, exchanges = target_directories(facts, identifier)
@@ -124,37 +124,50 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
             seconds=1.0,
         )
     yield PlannedStep(
-        name="add", title=f"add {own.name} at {', '.join(own.peer_urls)} as a learner, which has no vote", seconds=5.0
+        name="add",
+        title=f"add {own.name} at {', '.join(own.peer_urls)} as a learner (a non-voting member)",
+        seconds=5.0,
     )
     yield PlannedStep(
-        name="write", title=f"write {exchanges[0].restored}: a log with the id of this member, and no data", seconds=1.0
+        name="write",
+        title=f"create {exchanges[0].restored} with a WAL that contains this member's ID and no data",
+        seconds=1.0,
     )
     yield PlannedStep(name="exchange", title=exchange_title(exchanges, "new"), seconds=1.0)
     if can_be_guarded(facts):
         yield guard_step(facts)
     yield PlannedStep(
-        name=ETCD, title="start etcd, which copies everything; make it a voter when it has caught up", seconds=15.0
+        name=ETCD,
+        title="start etcd, wait for it to replicate the data, then promote it to a voting member",
+        seconds=15.0,
     )
     if API_SERVER in names:
         where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"
         yield PlannedStep(name=API_SERVER, title=f"start {API_SERVER} and wait until {where} returns 200", seconds=15.0)
     if rest := [name for name in CONTROLLERS if name in names]:
         yield PlannedStep(name="controllers", title=f"start {' and '.join(rest)}", seconds=1.0)
-    yield PlannedStep(name="compare", title="ask all members for HashKV at one revision", seconds=1.0)
+    yield PlannedStep(name="compare", title="compare the HashKV of all members at the same revision", seconds=1.0)
 
 
 def _situation(facts: JoinFacts) -> str:
     name = facts.old.own.name
     if facts.why_healthy:
-        return f"the member {name} is healthy, or has data of its own, and this join replaces its data"
-    return f"the cluster serves without {name}"
+        return (
+            f"member {name} is healthy or has data that the cluster does not have, and this join will replace its data"
+        )
+    return f"the cluster is running without {name}"
 
 
 def _notices(facts: JoinFacts, voters: tuple[str, ...]) -> Iterator[str]:
     if len(voters) == 1:
-        yield Routine(f"until this host has joined, do not stop or restart {voters[0]}: no other member has the data")
+        yield Routine(
+            f"do not stop or restart {voters[0]} until this host has joined, because no other member has the data"
+        )
     if facts.why_healthy:
-        yield Routine(f"you have to type the name of the member on this host, because {facts.why_healthy}")
+        yield Routine(f"you must confirm by typing the name of this host's member because {facts.why_healthy}")
     if facts.rivals:
         listed = ", ".join(map(str, facts.rivals))
-        yield f"the kubelet also runs these copies of manifests, so backstay moves them out of its directory for good: {listed}"
+        yield (
+            "the kubelet also runs these duplicate manifests, so backstay will permanently move them out of the "
+            f"manifest directory: {listed}"
+        )

@@ -51,12 +51,12 @@ def check(work: Work[JoinPlan]) -> Result:
         known = {hex_id(member.member_id) for member in membership.members()}
     if work.plan.founder and work.plan.founder not in known:
         raise errors.FounderUnknown(
-            f"the cluster no longer has a member with the id {work.plan.founder}",
+            f"the cluster no longer has a member with ID {work.plan.founder}",
             where=work.plan.url,
-            why=f"the ids of its members are {', '.join(known)}",
+            why=f"its member IDs are {', '.join(known)}",
             next_step=advice(
-                "do not use `--resume`. Run `sudo backstay recover --stand-by`, then join again, and specify the id of a "
-                "present member of the recovered cluster with --founder"
+                "do not use `--resume`. Run `sudo backstay recover --stand-by`, then retry the join with --founder "
+                "set to the ID of a current member of the recovered cluster"
             ),
         )
     return {}
@@ -106,7 +106,7 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
             work.progress.begin("starting etcd", None)
             work.member(component).start_learner(lambda: _wait_copied(work, membership))
         _wait_copied(work, membership)
-        work.progress.begin("waiting until etcd has caught up", None)
+        work.progress.begin("waiting for etcd to catch up", None)
         _remove_if_different(work, membership, compare_learner(membership, _learner_options(work)))
         membership.promote(
             plan.peer_urls,
@@ -129,14 +129,14 @@ def _remove_if_different(work: Work[JoinPlan], membership: Membership, differenc
     name = work.plan.cluster_name
     membership.remove(MemberId(int(added["member"], 16)), name)
     raise IncompleteCopy(
-        f"{name} did not get all data of the cluster, so backstay has removed it from the cluster again",
+        f"{name} did not receive all of the cluster's data, so backstay removed it from the cluster",
         where=work.plan.url,
-        why=f"it has applied the whole log, but {difference}. This happens if etcd was once started on its database without "
-        "the log",
+        why=f"it has applied the entire Raft log, but {difference}. This can happen if etcd was previously started on "
+        "its database without the WAL",
         next_step=advice(
-            "the other members still have their data, but nobody can join them, so do not use `--resume`. End this join "
-            "with `sudo backstay recover --stand-by`. Then stop the clients, save a snapshot of another member, and recover "
-            "all hosts from that snapshot"
+            "do not use `--resume`: the other members still have their data, but no new member can join them. Cancel "
+            "this join with `sudo backstay recover --stand-by`. Then stop the clients, save a snapshot from another "
+            "member and recover all hosts from that snapshot"
         ),
     )
 
@@ -183,7 +183,7 @@ def _settle_quota(work: Work[JoinPlan], membership: Membership, own: Client) -> 
     try:
         alarms = membership.ask(lambda: maintenance.alarms(AlarmType.NOSPACE))
     except errors.BackstayError as problem:
-        return [f"it is unknown whether etcd accepts writes, because its alarms cannot be listed: {problem}"]
+        return [f"cannot determine whether etcd accepts writes because its alarms could not be listed: {problem}"]
     with contextlib.suppress(errors.BackstayError):
         member = maintenance.status().header.member_id
         if any(alarm.member_id == member for alarm in alarms):
@@ -192,7 +192,7 @@ def _settle_quota(work: Work[JoinPlan], membership: Membership, own: Client) -> 
             if maintenance.status().database_size_bytes < (LiveSource(own).quota() or 0):
                 maintenance.deactivate_alarm(member, AlarmType.NOSPACE)
                 alarms = maintenance.alarms(AlarmType.NOSPACE)
-    return ["etcd refuses writes because of a NOSPACE alarm: repair that with `doctor --fix`"] if alarms else []
+    return ["etcd is rejecting writes because of a NOSPACE alarm: fix this with `doctor --fix`"] if alarms else []
 
 
 ACTS: Mapping[str, Act] = {
@@ -233,10 +233,11 @@ def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
     raise LearnerRemoved(
         f"{plan.cluster_name} was removed from the cluster while this host was joining",
         where=plan.url,
-        why="a person or a controller has removed it. If you use Cluster API, first set `spec.paused` of the Cluster",
+        why="it was removed by an administrator or a controller. If you use Cluster API, set `spec.paused` on the "
+        "Cluster first",
         next_step=advice(
-            "do not use `--resume`, which would wait forever; join again: `sudo backstay recover --stand-by`, then "
-            "`sudo backstay recover --join {} --founder {}`",
+            "do not use `--resume`, which would wait forever. To retry the join, run `sudo backstay recover "
+            "--stand-by`, then `sudo backstay recover --join {} --founder {}`",
             plan.url,
             founder,
         ),
@@ -270,7 +271,7 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
     A start script may keep clients away from etcd until it is a voter. Then the leader decides: it refuses an early promotion.
     """
     plan = work.plan
-    work.progress.begin("waiting until etcd has copied everything", None)
+    work.progress.begin("waiting for etcd to replicate the data", None)
     wanted = membership.ask(membership.client.maintenance.status).raft_applied_index
     database = plan.data_directory / "member/snap/db"
     followed_inode = None
@@ -297,6 +298,8 @@ def _wait_copied(work: Work[JoinPlan], membership: Membership) -> None:
             return True  # it answers clients only after it has applied the entry with which it announces itself
 
     def complain() -> None:
-        raise errors.ClusterUnavailable("the new member has not copied all data yet")
+        raise errors.ClusterUnavailable("the new member has not finished replicating the data")
 
-    membership.until(has_copied, complain, f"copying to {plan.cluster_name}", lambda: newest_write(plan.data_directory))
+    membership.until(
+        has_copied, complain, f"replicating to {plan.cluster_name}", lambda: newest_write(plan.data_directory)
+    )

@@ -45,7 +45,7 @@ from backstay.verdict.verdicts import Conflict
 RUNNERS_UP = 4
 """The plan lists this many usable sources after the best one, and as many that were left out. Unreachable ones are all listed."""
 IF_NEVER_USED = (
-    "Only if the cluster is new and has never stored a key: rename `member/` in each damaged data directory, "
+    "If (and only if) the cluster is new and has never stored a key, rename `member/` in each corrupt data directory "
     "and restart etcd"
 )
 """Ends the advice to bring a backup, because none exists if a power cut has interrupted etcd's first start.
@@ -290,7 +290,7 @@ def _given_up(
 
 def _named_in_full(given_up: Sequence[Candidate]) -> Iterator[str]:
     if given_up:
-        yield Routine(f"this recovery gives up {', '.join(one.name for one in given_up)}")
+        yield Routine(f"this recovery discards the data in {', '.join(one.name for one in given_up)}")
 
 
 def _leaves_log_out(chosen: Reading, own: MemberFiles) -> bool:
@@ -368,7 +368,7 @@ def why_not_all(local: LocalSource, why_incomplete: str, own: MemberFiles | None
     if local.files is not None and not local.reads_log_of(own):
         is_log_alone = local.fetched is not None and local.rolled_with is None  # its directory is a temporary one
         moved = local.files.log if is_log_alone else local.files.directory
-        return f"etcd may have written more after {moved} was moved aside or copied"
+        return f"etcd may have accepted more writes after {moved} was moved aside or copied"
     return why_incomplete
 
 
@@ -378,9 +378,11 @@ def source_unclear(
     """The error if nobody chooses: a line and a command for each source."""
     commands = (f"({number}) `{command}`" for number, command in enumerate(choices, 1))
     return errors.SourceUnclear(
-        f"{why}, so you have to choose the data",
+        f"{why}, so you must choose a source",
         why="\n".join(f"({number}) {line}" for number, line in enumerate(lines, 1)),
-        next_step="\n".join(["run the command for the data that you want; it shows its plan first:", *commands]),
+        next_step="\n".join(
+            ["run the command for the source that you want; it shows a plan before making changes:", *commands]
+        ),
     )
 
 
@@ -391,10 +393,10 @@ def _missing_key(
     readable = comparison.heads([one for one in candidates if not one.is_last_resort], skip_locked=True)
     commands = " or ".join(f"`{command_for(options_of(comparison, head))}`" for head in readable)
     return problem.restated(
-        f"{locked.name} may be the best source to recover from, but backstay needs a key to decrypt it",
+        f"{locked.name} may be the best recovery source, but a private key is required to decrypt it",
         where=problem.where,
         why=problem.why or problem.what,
-        next_step=problem.next_step + (f"; or, to give up its data, run {commands}" if commands else ""),
+        next_step=problem.next_step + (f"; or, to recover without its data, run {commands}" if commands else ""),
     )
 
 
@@ -403,12 +405,12 @@ def _nothing_found(comparison: SourceComparison) -> BackstayError:
         return storage.error(NO_OTHER_SOURCE)
     reasons = [f"{one.name}: {comparison.problem_of(one)}" for one in {**comparison.unreadable, **comparison.left_out}]
     return errors.SourceNotFound(
-        "this host has no usable data to recover from",
+        "no usable recovery source was found on this host",
         why="\n".join(reasons[: 2 * RUNNERS_UP])
-        or "there is no data directory, no repository in backstay.toml, and no snapshot in the usual directories",
+        or "there is no data directory, no repository in backstay.toml and no snapshot in the usual locations",
         next_step=advice(
-            "specify a snapshot file or a repository: `sudo backstay recover --from SOURCE`; if other hosts have "
-            "members with data, `sudo backstay doctor` shows whether this host can join them. {}",
+            "specify a snapshot file or a repository: `sudo backstay recover --from SOURCE`. If members on other "
+            "hosts still have data, run `sudo backstay doctor` to check whether this host can join them. {}",
             IF_NEVER_USED,
         ),
     )
@@ -442,20 +444,20 @@ def _describe_lacks(comparison: SourceComparison, others: Sequence[Candidate], c
     for other in others:
         names.setdefault(_describe_lack(comparison, other, chosen), []).append(other.title)
     return [
-        f"{first} {lack}" + (f"; likewise {counted(len(alike), 'other source')}" if alike else "")
+        f"{first} {lack}" + (f"; the same applies to {counted(len(alike), 'other source')}" if alike else "")
         for lack, (first, *alike) in names.items()
     ]
 
 
 def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: KnownState) -> str:
     if other not in comparison.states:
-        return f"may have newer data, but cannot be read: {_short_problem(comparison, other)}"
+        return f"may have newer data but cannot be read: {_short_problem(comparison, other)}"
     theirs = comparison.states[other].fingerprint
-    what = "newer data" if chosen.relation_to(comparison.states[other]) is Relation.BEHIND else "other data"
-    numbers = f"keys that the result lacks: {missing_keys(chosen.fingerprint, theirs)}"
+    what = "newer data" if chosen.relation_to(comparison.states[other]) is Relation.BEHIND else "different data"
+    numbers = f"keys missing from the result: {missing_keys(chosen.fingerprint, theirs)}"
     is_related = chosen.relation_to(comparison.states[other]) is not Relation.UNRELATED
     if is_related and (rewritten := differing_values(chosen.fingerprint, theirs)):
-        numbers += f"; values that differ at the same revision, and may be damaged: {rewritten}"
+        numbers += f"; values that differ at the same revision and may be corrupt: {rewritten}"
     problem = _short_problem(comparison, other)
     return f"has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
 
@@ -470,7 +472,9 @@ def _doubts(comparison: SourceComparison, reading: Reading, title: str) -> Itera
         is_own_backup = reading.local.files is None and comparison.has_origin(reading.candidate)
         yield Routine(doubt) if is_own_backup else doubt
     if reading.unread is not None:
-        yield Routine(f"the records of {reading.name} are not verified yet; if they are damaged, backstay plans again")
+        yield Routine(
+            f"the records in {reading.name} have not been verified yet; if they are corrupt, backstay will create a new plan"
+        )
     if reading.local.files is None and (warning := reading.candidate.extra_backup_warning()):
         yield warning
     yield from reading.candidate.deletion_notices()
@@ -482,13 +486,17 @@ def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection
     """What becomes of each backup that waits for a decision. A recovery releases none that its plan has not named or compared."""
     for backup in (one for one in comparison.reader.candidates if one is not chosen):
         is_released = backup in released or backup.is_before_proven_break
-        fate = "after this recovery, it expires as usual" if is_released else "it stays until you release it"
+        fate = (
+            "it will expire normally after this recovery"
+            if is_released
+            else "it is retained until you release the hold"
+        )
         if backup.is_suspected:
-            yield f"{backup.name} is held, because many of its keys were deleted since; {fate}"
+            yield f"{backup.name} is on hold because many of its keys have since been deleted; {fate}"
         elif backup.is_held:
-            yield f"{backup.name} is held as a backup from before a loss of data; {fate}"
+            yield f"{backup.name} is on hold because it predates a data loss; {fate}"
         elif backup.is_before_gap:
-            yield f"no later backup was compared with {backup.name}; {fate}"
+            yield f"{backup.name} was not compared with any later backup; {fate}"
 
 
 def _last_states(comparison: SourceComparison, chosen: KnownState, command_for: CommandFor) -> Iterator[str]:
@@ -498,7 +506,7 @@ def _last_states(comparison: SourceComparison, chosen: KnownState, command_for: 
     for revision, before in by_revision.items():
         if revision != chosen.fingerprint.revision:
             command = command_for(options_of(comparison, before))
-            yield f"many keys were deleted; to get the last state before that instead, run `{command}`"
+            yield f"many keys were deleted; to recover to the point just before the deletion instead, run `{command}`"
 
 
 def _why_foreign(member: LocalMember, reading: Reading) -> str:
@@ -513,10 +521,12 @@ def _preview(
     """The row with the loss that the member's log shows, and the line about rolling forward."""
     reader, backup = comparison.reader, reading.candidate.backup or reading.candidate
     if backup.files is not None:
-        return row, Routine(f"{backup.name} goes up to revision {reader.read(backup).store.revision}")
+        return row, Routine(f"{backup.name} ends at revision {reader.read(backup).store.revision}")
     rolled = caught(partial(reader.preview, backup, own))
     if isinstance(rolled, BackstayError):
-        return row, Routine(f"the log of {own.directory} cannot add later writes: {rolled.why or rolled.what}")
+        return row, Routine(
+            f"later writes cannot be replayed from the WAL in {own.directory}: {rolled.why or rolled.what}"
+        )
     added = max(0, rolled.revision - reading.store.revision)
     others = (
         comparison.states.get(other)
@@ -532,11 +542,13 @@ def _preview(
     if is_newest and rolled.is_complete and not why_not_the_end(rolled.last_index, rolled.revision, own):
         row = replace(row, lost_revisions=added, lost_seconds=_seconds(row, last_write(own)) if added else 0)
     if not added:
-        return row, Routine(f"rolling forward would add nothing: the log of {own.directory} has no later write")
+        return row, Routine(
+            f"rolling forward would have no effect: the WAL in {own.directory} contains no later writes"
+        )
     command = command_for(replace(backup.options, rolls_forward=True))
     return row, (
-        f"rolling forward would add {counted(added, 'revision')} from the log of {own.directory}; "
-        f"to keep these writes, run `{command}` instead"
+        f"rolling forward would add {counted(added, 'revision')} from the WAL in {own.directory}; to keep these "
+        f"writes, run `{command}` instead"
     )
 
 

@@ -23,10 +23,10 @@ from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import LOCKED, Reader, Reading, caught
 from backstay.sources.stored import StoredSource
 
-EMPTY = "it is an empty cluster: it has only what a control plane writes by itself"
-NEEDS_KEY = "not checked, because it needs a key"
-_WENT_BACK = "a recovery went back to an earlier state"
-_REPLACED = "a recovery has replaced it"
+EMPTY = "it is an empty cluster that contains only the objects that a control plane creates automatically"
+NEEDS_KEY = "not checked because a private key is required"
+_WENT_BACK = "a recovery restored an earlier state"
+_REPLACED = "it was replaced by a recovery"
 _log = logging.getLogger(__name__)
 
 
@@ -96,7 +96,9 @@ class SourceComparison:
             for candidate in [candidate for candidate, why in self.left_out.items() if why is _WENT_BACK]:
                 caught(partial(self._add_state_of_recovery, candidate))
             if known == (len(self.states), len(self.unreadable)) and set(usable) <= set(self.states.values()):
-                _log.info("sources that no other one contains: %s", ", ".join(head.name for head in heads) or "none")
+                _log.info(
+                    "sources not contained in any other source: %s", ", ".join(head.name for head in heads) or "none"
+                )
                 return heads
 
     def add_last_states(self, candidates: Sequence[Candidate]) -> None:

@@ -48,7 +48,7 @@ def find_files(
         own = (file for file in found.files if file not in foreign)
         yield from _as_series([(_of_found_file(file, suspected, uncompared), file.size) for file in own])
         for file in foreign[:1]:
-            why = f"it was taken from another etcd, at {file.endpoint}"
+            why = f"it was taken from a different etcd, at {file.endpoint}"
             yield replace(_of_found_file(file, (), ()), problem=why, is_held=False, is_last_resort=True)
 
 
@@ -134,7 +134,7 @@ def _as_series(files: Sequence[tuple[Candidate, int]]) -> Iterator[Candidate]:
 def _download(store: BlobStore, name: str, unpacking: Unpacking, new_directory: NewDirectory) -> LocalSource:
     if name.endswith(AGE) and not unpacking.identities():
         raise errors.DecryptionFailed(
-            "the file is encrypted with age", where=name, next_step="specify the secret key with --identity FILE"
+            "the file is encrypted with age", where=name, next_step="specify the private key with --identity FILE"
         )
     directory, progress = new_directory(), unpacking.progress
     progress.begin(f"downloading {name}", store.stat(name).size)
@@ -147,7 +147,7 @@ def _download(store: BlobStore, name: str, unpacking: Unpacking, new_directory: 
 
 def _why_unreadable(directory: Path, silent: Sequence[Mount], *, is_expected: bool) -> str:
     if is_below(directory, silent):
-        return "the server of this file system does not answer"
+        return "the file server is not responding"
     try:
         next(directory.iterdir(), None)
     except FileNotFoundError, NotADirectoryError:

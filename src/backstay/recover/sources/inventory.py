@@ -123,9 +123,13 @@ def describe(source: Source, among: Iterable[Source]) -> str:
         keys = "" if state.key_count is None else counted(state.key_count, "key")
         if source.values is not None and all(other.values is not None for other in others):
             only = len(set(source.values).difference(*(other.values or () for other in others)))
-            keys += f"; {only} only here, or with another value" if only else "; the other choices have them all"
+            keys += (
+                f"; {only} unique to this source or with a different value"
+                if only
+                else "; all of them are also in the other sources"
+            )
         elif (count := unique_keys(state, (other.fingerprint for other in others))) is not None:
-            keys += f"; {count or 'none'} only here"
+            keys += f"; {count or 'none'} unique to this source"
         parts.append(keys.removeprefix("; "))
     facts = ", ".join(filter(None, [*parts, source.problem]))
     return f"{name_with_host(source)}: {facts}" if facts else name_with_host(source)

@@ -49,14 +49,14 @@ class LocalMember:
         """Like `why_foreign`, for a store with these `members`, and with `authority` in the key `PUBLISHED`."""
         theirs = list(certificates_in(authority)) if self.authorities else []
         if self.has_other_authority(authority):
-            return "it belongs to a cluster with another certificate authority"
+            return "it belongs to a cluster with a different certificate authority"
         listed = [url for member in members for url in member.peer_urls]
         ours = {url for member in self.members for url in member.peer_urls}
         # A restore without --initial-cluster has etcd's default address, which says nothing about its origin.
         is_anonymous = listed == [DEFAULT_PEER_URLS] and is_directory
         if theirs or not ours or not listed or is_anonymous or ours.intersection(listed):
             return ""
-        return f"it belongs to a cluster with other members: {', '.join(listed)}"
+        return f"it belongs to a cluster with different members: {', '.join(listed)}"
 
 
 def local_member(etcd: Installation | None, found: EtcdHost, files: HostFiles) -> LocalMember:

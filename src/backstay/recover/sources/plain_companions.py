@@ -39,7 +39,7 @@ def refuse_new_host(source: Path) -> None:
     )
     if (archive := max(found, default=None)) is not None:
         raise errors.CompanionsMissing(
-            "this host has no control plane, and backstay installs one only from a repository, whose files are signed",
-            next_step=f"the certificates and manifests are in {archive}. Decrypt that tar file, check its content, and unpack "
-            "it in / as root. Then run the same command again",
+            "this host has no control plane, and backstay can install one only from a repository, where the files are signed",
+            next_step=f"the certificates and manifests are in {archive}. Decrypt that tar file, check its contents "
+            "and extract it to / as root, then rerun the command",
         )

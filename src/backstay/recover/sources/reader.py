@@ -49,7 +49,7 @@ from backstay.verdict.source_options import SourceOptions
 LOCKED = (errors.KeyUnavailable, errors.DecryptionFailed)
 """The errors of a source that needs a key."""
 MOST_FAILED_PROOFS = 8
-ONLY_A_BACKUP = "a backup lacks what was written after it"
+ONLY_A_BACKUP = "a backup does not include later writes"
 _OF_THIS_HOST = (errors.TargetFull, errors.TargetUnwritable, errors.IdentityInvalid, errors.Interrupted)
 """These errors say nothing about a source, so they must not make a recovery choose an older one."""
 NEW_DATABASE_BYTES = 64 << 20
@@ -191,7 +191,7 @@ class Reader(Closing):
         database = LocalSource(files.database, skip_hash_check=True)
         with contextlib.suppress(BackstayError), database.open(None) as store, files.open_log(self._progress) as log:
             if contradiction := find_contradiction(store, log, self._progress):
-                whole.damage = f"a value in {files.database} may be damaged: {contradiction}"
+                whole.damage = f"a value in {files.database} may be corrupt: {contradiction}"
                 self.damaged.add(directory)
         self._read[directory] = whole
         return self.rebuild(directory) if whole.damage else whole
@@ -207,7 +207,7 @@ class Reader(Closing):
                 and rebuilt.store.revision >= before.store.revision
                 and not rebuilt.state.relation_to(before.state).contains
             ):
-                rebuilt.notes += (f"the database in {directory.name} has damaged values, so it is not used",)
+                rebuilt.notes += (f"the database in {directory.name} contains corrupt values, so it is not used",)
                 self._read[directory] = rebuilt
         return self.read(directory)
 
@@ -237,9 +237,9 @@ class Reader(Closing):
                 self._read[directory] = rolled
                 return rolled
         raise errors.RollForwardUnproven(
-            f"this host has no write-ahead log with the writes that follow {base.name}",
-            why="; ".join(failed) or "this host has no data directory with a log",
-            next_step="to recover the backup alone, leave out --roll-forward",
+            f"no WAL on this host contains the writes that follow {base.name}",
+            why="; ".join(failed) or "no data directory on this host contains a WAL",
+            next_step="to recover from the backup only, omit --roll-forward",
         )
 
     def preview(self, backup: Candidate, files: MemberFiles) -> roll_forward.RollForward:
@@ -385,7 +385,7 @@ class Reader(Closing):
         except BackstayError as problem:
             if is_running and changed(files.database) != time:
                 raise errors.SourceChanged(
-                    "etcd changed its database while backstay was reading it", why=str(problem)
+                    "etcd modified its database while backstay was reading it", why=str(problem)
                 ) from problem
             raise
         return replace(reading, local=local, time=time, why_incomplete=why_incomplete(reading.store, files))
@@ -395,7 +395,7 @@ class Reader(Closing):
         with translated(empty):
             (empty / "member" / "snap").mkdir(parents=True)
         local = LocalSource(empty, log=files.log, fetched=empty.parent)
-        reading = self.verify(self._open(directory, f"the log of {directory.name}", local))
+        reading = self.verify(self._open(directory, f"the WAL in {directory.name}", local))
         return replace(reading, why_incomplete=why_incomplete(reading.store, files))
 
     def _salvage(self, directory: Candidate, files: MemberFiles) -> Reading | None:
@@ -406,12 +406,17 @@ class Reader(Closing):
                 return None
             target = self.new_directory() / "salvaged.db"
             salvage.write(saved, target, disk=LocalDisk(), progress=self._progress)
-        reading = self._open(directory, f"a salvage of {directory.name}", LocalSource(target, fetched=target.parent))
-        note = "the salvage shows no sign of missing data"
+        reading = self._open(
+            directory, f"data salvaged from {directory.name}", LocalSource(target, fetched=target.parent)
+        )
+        note = "the salvaged data appears to be complete"
         if not saved.is_complete:
-            note = "the salvage lacks records, so keys may be missing or old; `backstay snapshot salvage` lists them"
+            note = (
+                "the salvaged data is incomplete, so keys may be missing or outdated; run `backstay snapshot "
+                "salvage` to list them"
+            )
         return self.verify(
-            replace(reading, why_incomplete="the data is salvaged", notes=(note,), is_partial=not saved.is_complete)
+            replace(reading, why_incomplete="the data was salvaged", notes=(note,), is_partial=not saved.is_complete)
         )
 
     def _try_roll(
@@ -421,7 +426,7 @@ class Reader(Closing):
         if isinstance(rolled, Reading):
             return rolled
         failed.append(
-            f"the log of {directory.name} does not continue {base.candidate.title}: {rolled.why or rolled.what}"
+            f"the WAL in {directory.name} does not continue from {base.candidate.title}: {rolled.why or rolled.what}"
         )
         return None
 
@@ -436,7 +441,7 @@ class Reader(Closing):
         is_own = base.candidate is directory
         reading = Reading(
             candidate=directory,
-            name=directory.name if is_own else f"{base.name} + the log of {directory.name}",
+            name=directory.name if is_own else f"{base.name} + the WAL in {directory.name}",
             local=replace(base.local, rolled_with=files),
             data=store,
             time=directory.time if rolled.is_complete else base.time,

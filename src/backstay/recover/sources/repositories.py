@@ -214,7 +214,7 @@ class Backups:
             yield from (self.candidate(State.within(window, window.end), backup) for window in windows)
         if not timeline.has_archive or self.is_last_resort:
             return
-        name = f"the archive of {self.name}"
+        name = f"the change archive in {self.name}"
         try:
             state, problem = timeline.newest()
             locked = timeline.missing_key if timeline.is_locked(last) or timeline.locked_beyond(state) else None

@@ -73,7 +73,7 @@ def _title(candidate: Candidate, reading: Reading | None) -> str:
     if reading is None or reading.name == candidate.name:
         return candidate.title
     if reading.base is not None:
-        return f"{reading.base.candidate.title} + the log of {candidate.name}"
+        return f"{reading.base.candidate.title} + the WAL in {candidate.name}"
     return reading.name
 
 

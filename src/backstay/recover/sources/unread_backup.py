@@ -57,7 +57,7 @@ class UnreadBackup:
         assert restored.directory is not None
         if self.state.window is not None and restored.directory.live_key_count != self.fingerprint.key_count:
             raise errors.PointUnproven(
-                "the restored data differs from the plan",
+                "the restored data does not match the plan",
                 why=f"it has {restored.directory.live_key_count} keys instead of {self.fingerprint.key_count}",
             )
         return restored

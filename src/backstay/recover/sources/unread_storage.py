@@ -6,7 +6,7 @@ from backstay import errors
 from backstay.recover.sources.candidate import Kind
 from backstay.recover.sources.reader import Reader
 
-ETCD_SERVES = "etcd serves, but its data was not compared with those backups"
+ETCD_SERVES = "etcd is available, but its data was not compared with those backups"
 NO_OTHER_SOURCE = "no other source has usable data"
 
 
@@ -24,7 +24,7 @@ class UnreadStorage(NamedTuple):
         """The storage's own error, and what follows from it."""
         why = "\n".join(filter(None, (self.why, consequence)))
         kind = errors.error_class(self.code)
-        return kind(f"{self.name} was not read: {self.what}", where=self.where, why=why, next_step=self.next_step)
+        return kind(f"{self.name} could not be read: {self.what}", where=self.where, why=why, next_step=self.next_step)
 
 
 def first_unread_storage(reader: Reader) -> UnreadStorage | None:

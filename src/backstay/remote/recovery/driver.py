@@ -59,7 +59,7 @@ from backstay.verdict.state import Status
 from backstay.verdict.table import decide
 from backstay.verdict.verdicts import Conflict, Healthy, Members
 
-_HAD_ENDED = "this recovery had ended before; nothing was changed now"
+_HAD_ENDED = "this recovery had already finished, so nothing was changed"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,7 +117,7 @@ class Driver:
         """The id for a new plan. Raises `RecoveryUnfinished` while the last plan can be rolled back instead."""
         if self._must_end_first():
             raise errors.RecoveryUnfinished(
-                f"the recovery {self._last_id} is not finished", next_step=self._resume_advice()
+                f"recovery {self._last_id} has not finished", next_step=self._resume_advice()
             )
         if self._last_id:
             now = max(now, datetime.fromtimestamp(seconds_of(self._last_id) + 1, UTC))
@@ -138,15 +138,15 @@ class Driver:
         """
         if self._state is State.ROLLING_BACK:
             raise errors.RecoveryUnfinished(
-                f"the rollback of {self._last_id} is not finished", next_step=self._resume_advice()
+                f"the rollback of {self._last_id} has not finished", next_step=self._resume_advice()
             )
         plan = self._last_plan
         self._assign_parts(plan)
         waiting = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._has_begun(name)]
         if waiting and self._state is State.FINISHED:
             raise errors.RecoveryAbsent(
-                f"the recovery {plan.id} is finished, and {waiting[0]} no longer has its result",
-                next_step=f"make a new plan: `{self._command(Command(''))}`",
+                f"recovery {plan.id} has already finished, and {waiting[0]} no longer has the recovered data",
+                next_step=f"start a new recovery: `{self._command(Command(''))}`",
             )
         to_replace = [name for name in waiting if not self._parts[name].is_new]
         self._refuse_blocked_connections(to_replace)
@@ -275,7 +275,7 @@ class Driver:
         for name, problem in self._hosts.unreachable.items():
             if name not in self._gone and name.rpartition("@")[2] not in self._gone:
                 problem.next_step += (
-                    f". Only if the host is lost for good, with its data, add{options('--gone', [name])}"
+                    f". If the host and its data are permanently lost (and only then), add{options('--gone', [name])}"
                 )
                 raise problem
         if not self._request.skip_preflight and (skew := self._hosts.clock_problem()) is not None:
@@ -326,7 +326,7 @@ class Driver:
             if plan.pki is PkiAction.RESTORE:
                 self._hosts.run(lambda host: host.call(steps.install_pki), self._parts)
             self._hosts.run(lambda host: host.call(install_keys), self._parts)
-        self._announce(f"{founder} creates the new cluster")
+        self._announce(f"creating the new cluster on {founder}")
         seen = tuple(vote for name, vote in votes.items() if name != founder)
         request = self._request if plan.source.needs_secrets else self._request.public
         return self._run_step(lambda: self._hosts[founder].call(steps.bootstrap, request, seen))
@@ -353,7 +353,8 @@ class Driver:
         """
         if begun := [name for name, progress in self._progress.items() if progress.has_begun]:
             raise errors.RecoveryOvertaken(
-                f"{begun[0]} belongs to a recovered cluster already", next_step="roll back, or go on host by host"
+                f"{begun[0]} already belongs to a recovered cluster",
+                next_step="roll back, or continue on each host individually",
             )
 
     def _join(self, name: str, first: str, url: str, member: str) -> JoinReport:
@@ -394,7 +395,7 @@ class Driver:
         if down := set(members).difference(self._serving(members, seconds=ELECTION_SECONDS)):
             doctor = suggest(OWN, "backstay doctor {}", self._hosts.option)
             raise errors.ClusterUnavailable(
-                f"all steps are done, but etcd on {', '.join(sorted(down))} does not serve",
+                f"all steps are complete, but etcd on {', '.join(sorted(down))} is not serving requests",
                 next_step=f"run `{doctor}`",
             )
 
@@ -423,8 +424,8 @@ class Driver:
     def _last_plan(self) -> ClusterPlan:
         if self._state is State.ROLLED_BACK:
             raise errors.RecoveryAbsent(
-                f"there is no recovery with {self._hosts.option} to resume or to undo",
-                next_step=f"to begin one, run `{self._command(Command(''))}`",
+                f"there is no {self._hosts.option} recovery to resume or roll back",
+                next_step=f"to start one, run `{self._command(Command(''))}`",
             )
         return next(iter(self._progress.values())).plan
 
@@ -438,8 +439,8 @@ class Driver:
         names |= {progress.own.host: name for name, progress in self._progress.items()}
         if missing := [part.host for part in plan.hosts if part.host not in names and not self._is_gone(part)]:
             raise errors.MembersUnaccounted(
-                f"the recovery {plan.id} also concerns {', '.join(missing)}",
-                next_step=f"add them to --hosts; or, if they are lost for good, add{options('--gone', missing)}",
+                f"recovery {plan.id} also involves {', '.join(missing)}",
+                next_step=f"add them to --hosts, or, if they are permanently lost, add{options('--gone', missing)}",
             )
         self._parts = {names[part.host]: part for part in plan.hosts if part.host in names}
 
@@ -448,8 +449,8 @@ class Driver:
         if first := next((name for name in hosts if self._parts[name].member), ""):
             return first
         raise errors.SourceNotFound(
-            "the host with the data for this recovery is gone",
-            next_step=f"make a new plan: `{self._command(Command(''))}`",
+            "the host that holds the source data for this recovery is no longer available",
+            next_step=f"start a new recovery: `{self._command(Command(''))}`",
         )
 
     def _has_begun(self, name: str) -> bool:
@@ -473,7 +474,7 @@ class Driver:
         try:
             yield
         except errors.BackstayError as problem:
-            new_plan = f"a new plan begins with `{self._command(Command(''))}`"
+            new_plan = f"start a new recovery with `{self._command(Command(''))}`"
             if isinstance(problem, errors.SourceChanged):  # --resume would meet the same data
                 self._hosts.attempt(lambda host: host.call(record_event, Event.BEGIN_ROLLBACK), self._parts)
                 problem.next_step = f"roll back with `{self._command(Command(' --rollback'))}`; then {new_plan}"
@@ -485,7 +486,7 @@ class Driver:
         except KeyboardInterrupt as problem:
             raise errors.Interrupted(
                 "the recovery was interrupted",
-                why="each host finishes the step that it has begun",
+                why="each host will finish its current step",
                 next_step=self._resume_advice(),
             ) from problem
 
@@ -496,7 +497,7 @@ class Driver:
         resume = self._command(Command(" --resume"))
         if self._parts and not self._doing(Action.BOOTSTRAP):  # a join cannot be undone
             return f"continue with `{resume}`"
-        return f"continue with `{resume}`, or restore the old state with `{rollback}`"
+        return f"continue with `{resume}`, or roll back with `{rollback}`"
 
     def _has_failed_for_good(self) -> bool:
         answers = self._hosts.attempt(lambda host: host.call(read_progress), self._doing(Action.JOIN)).values()

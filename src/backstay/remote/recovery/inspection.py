@@ -72,8 +72,8 @@ class HostState:
         if self.role is not Role.MEMBER:
             return str(self.role.value)
         if member.serves and len(member.lists) <= 1:
-            return "serves alone"
-        return {Data.DAMAGED: "data is damaged", Data.NONE: "no data"}.get(member.data) or member.status.value
+            return "running alone"
+        return {Data.DAMAGED: "data is corrupt", Data.NONE: "no data"}.get(member.data) or member.status.value
 
 
 def inspect_host(session: Session, request: Request, name: str) -> HostState:
@@ -91,7 +91,7 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
         )
         role = Role.NEW if is_new(discovery) else Role.API_SERVER
         return HostState(role=role, member=member, settings=PeerSettings(name=member.name))
-    here.tools.progress.begin("examining etcd", None)
+    here.tools.progress.begin("inspecting etcd", None)
     facts = here.facts()
     stamp, status = stamp_of(facts.data_directory), _watch(session, facts, ELECTION_SECONDS, partial(_may_elect, facts))
     serves = status is Status.SERVES
@@ -212,7 +212,7 @@ def _locked_base(comparison: SourceComparison, member: MemberState, sources: lis
     lacks_key = any(isinstance(comparison.reader.known(one), LOCKED) for one in comparison.reader.candidates)
     if not lacks_key or member.log.last == NO_ENTRY or any(source.is_complete for source in sources):
         return []
-    return [Source(host=member.host, name="a backup with the log", problem=NEEDS_KEY, log=member.log, is_locked=True)]
+    return [Source(host=member.host, name="a backup plus the WAL", problem=NEEDS_KEY, log=member.log, is_locked=True)]
 
 
 def _watch(
@@ -226,7 +226,7 @@ def _watch(
         answer = serves_reads(peers.with_short_deadline([endpoint], facts.etcd.credentials), clock=session.clock)
         if isinstance(answer, Unknown):
             raise errors.ClusterHealthy(
-                "it is unknown whether etcd serves, so backstay has not stopped it",
+                "cannot determine whether etcd is healthy, so it was not stopped",
                 where=endpoint,
                 why=answer.why,
                 next_step="run `sudo backstay doctor`",

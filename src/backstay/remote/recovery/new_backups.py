@@ -23,7 +23,7 @@ def back_up_hosts(hosts: Hosts, names: Sequence[str], request: Request) -> tuple
         backup = hosts[name].call(steps.back_up, request.public)
         backups += backup.saved
         notes += [
-            advice("{}: a new backup has failed, so run `sudo backstay run --now` there: {}", name, why)
+            advice("{}: the post-recovery backup failed; run `sudo backstay run --now` on that host: {}", name, why)
             for why in backup.problems
         ]
     return backups, notes
@@ -42,7 +42,7 @@ def start_new_backups(
         survivors_first = sorted(hosts.connected, key=lambda name: name in new)
         setup = next(filter(None, (hosts[name].call(read_setup) for name in survivors_first)), None)
         if setup is None:
-            return f"no backups are set up on {names}. Where you have backstay.toml, run `{command}`"
+            return f"backups are not configured on {names}. On the machine that has backstay.toml, run `{command}`"
         rollout = Rollout(
             hosts={name: hosts[name] for name in new},
             setup=replace(setup, variables=setup.variables or variables),
@@ -53,8 +53,10 @@ def start_new_backups(
         rollout.test(plan)
         started = rollout.deploy(plan, now).values()
     except errors.BackstayError as problem:
-        return f"backups do not run yet on {names}: {problem}. Where you have backstay.toml, run `{command}`"
+        return (
+            f"backups are not running yet on {names}: {problem}. On the machine that has backstay.toml, run `{command}`"
+        )
     warnings = (
-        advice(", but with warnings: see `backstay status`") if any(result.has_warnings for result in started) else ""
+        advice(", with warnings (see `backstay status`)") if any(result.has_warnings for result in started) else ""
     )
-    return f"backups run again on {names}{warnings}. Revoke the keys of the lost hosts with `backstay revoke`"
+    return f"backups have resumed on {names}{warnings}. Revoke the keys of the lost hosts with `backstay revoke`"

@@ -83,7 +83,9 @@ class Observation:
         usable = usable_sources(state)
         contained = contained_in(own.state, [source.state for source in usable if source.state is not None])
         if lacking := [source for source in usable if source.host != founder and source.state not in contained]:
-            return replace(result, why_not_newest=f"{name_with_host(lacking[0])} has data that the result lacks")
+            return replace(
+                result, why_not_newest=f"{name_with_host(lacking[0])} has data that is missing from the result"
+            )
         unread = {source.shared_name for source in self.inventories[founder].sources if source.state is None}
         return replace(result, contained=tuple(sorted({name for other in others for name in other.known} & unread)))
 
@@ -99,7 +101,7 @@ def observe_members(hosts: Hosts, request: Request) -> Observation:
             entry for entry in cluster[0].lists if not any(is_entry_of(entry, one) for one in members)
         ):
             answers = hosts[cluster[0].host].call(ask_members, request, unmatched)
-            elsewhere |= {one.name: replace(one, host=f"the host of {one.name}") for one in answers}
+            elsewhere |= {one.name: replace(one, host=f"the host running {one.name}") for one in answers}
     if members and all(member.serves for member in members):  # otherwise, an API server has a reason not to be ready
         found |= _with_refusals(hosts, request, {member.host: found[member.host] for member in members})
     else:

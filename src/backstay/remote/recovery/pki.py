@@ -75,11 +75,11 @@ class LaterPki:
         examined = examine_hosts(hosts, request, list(hosts.connected), self._saved)
         self.plan = PkiPlan(hosts=tuple(hosts.connected), omissions=omissions_of(examined))
         if names := [name for name, host in examined.items() if host.left]:
-            raise errors.RepairRefused(f"the backup lacks the key of a CA that {', '.join(names)} would need")
+            raise errors.RepairRefused(f"the backup does not contain a CA private key required by {', '.join(names)}")
         members = hosts.run(lambda host: host.call(check_later, self._request)).values()
         if missing := {other for _, listed in members for other in listed} - {name for name, _ in members}:
             raise errors.MembersUnaccounted(
-                f"the keys must change on {', '.join(sorted(missing))} too", next_step="add those hosts to --hosts"
+                f"the keys must also be changed on {', '.join(sorted(missing))}", next_step="add those hosts to --hosts"
             )
 
     def run(self) -> PkiReport:
@@ -183,8 +183,8 @@ def _later_pki(session: Session) -> SavedPki:
     directories = journal_directories(session.host)
     if not directories:
         raise errors.RecoveryAbsent(
-            "this host was in no recovery, so no rollback could undo a change of its keys",
-            next_step="recover all hosts with --hosts, --at and --pki restore",
+            "this host has not been part of a recovery, so a change to its keys could not be rolled back",
+            next_step="recover all hosts using --hosts, --at and --pki restore",
         )
     return SavedPki(session.host, directories[0], session.disk)
 

@@ -59,7 +59,8 @@ class PkiDecider:
         self._require_equal_authorities()
         if stuck:
             notice = (
-                f"nodes and users stay locked out, because the backup does not contain a CA key that {stuck} would need"
+                "nodes and users will remain locked out because the backup does not contain a CA private key "
+                f"required by {stuck}"
             )
             return PkiDecision(omissions=(notice,))
         return PkiDecision(action=action, saved=saved if action.stores_keys else None, omissions=lockout.notices)
@@ -78,7 +79,7 @@ class PkiDecider:
     def _why_not_reinstalled(self, name: str, host: HostPki) -> str:
         member = next((member for member in self.state.members if member.host == name), None)
         if member is None:
-            return f"{name} has no etcd member that would show a reinstallation"
+            return f"{name} has no etcd member, so a reinstallation cannot be detected there"
         evidence = HostEvidence(
             name=member.name,
             saved_names=self.preview.saved_names,
@@ -98,8 +99,8 @@ class PkiDecider:
         names = ", ".join(name for name, host in examined.items() if host.differs)
         if names and not self.request.skip_preflight:
             raise errors.StartPrevented(
-                f"nothing was stopped, because {names} would keep other CAs than {self.founder}",
-                why="the API servers would accept different clients",
-                next_step=f"copy the CAs of {self.founder} to {names} and renew the certificates there; or, to give all hosts "
-                "the saved CAs, run the same command with `--pki restore`",
+                f"nothing was stopped because the CAs on {names} would differ from those on {self.founder}",
+                why="the API servers would not all accept the same clients",
+                next_step=f"copy the CAs from {self.founder} to {names} and renew the certificates there, or rerun "
+                "the command with `--pki restore` to install the saved CAs on all hosts",
             )

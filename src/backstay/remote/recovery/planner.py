@@ -106,8 +106,8 @@ class Planner:
         answers = self._hosts.run(lambda host: host.call(is_serving, request, 0.0), down)
         if back := [name for name, serves in answers.items() if serves]:
             raise errors.RecoveryOvertaken(
-                f"etcd on {', '.join(back)} serves again, so nothing was changed",
-                next_step="run the same command again",
+                f"etcd on {', '.join(back)} is serving requests again, so nothing was changed",
+                next_step="rerun the command",
             )
         self._refuse_returned_members(plan)
         replaced = [part.host for part in plan.doing(Action.BOOTSTRAP, Action.JOIN) if not part.is_new]
@@ -134,8 +134,8 @@ class Planner:
             answers = self._hosts[founder.host].call(ask_members, self._request.public, gone) if gone else ()
             if back := tuple(member for member in answers if member.is_running):
                 raise errors.RecoveryOvertaken(
-                    f"etcd on {description.names_of(back)} runs again, so nothing was changed",
-                    next_step="run the command again, with that host in --hosts instead of --gone",
+                    f"etcd on {description.names_of(back)} is running again, so nothing was changed",
+                    next_step="rerun the command with that host in --hosts instead of --gone",
                 )
 
     # Observe and decide
@@ -227,8 +227,8 @@ class Planner:
         absent = [member.name for member in verdict.kept if not member.is_examined]
         if absent and needs_tunnel(kept.url, first):
             raise errors.MembersUnaccounted(
-                f"a join must reach all members, but etcd on {', '.join(absent)} accepts only clients on its own host",
-                next_step="add all hosts of the cluster to --hosts",
+                f"a join requires access to all members, but etcd on {', '.join(absent)} accepts only local clients",
+                next_step="add all of the cluster's hosts to --hosts",
             )
         leaving = [entry for entry in kept.lists if any(is_entry_of(entry, one) for one in (*joining, *verdict.gone))]
         plan = replace(
@@ -285,7 +285,9 @@ class Planner:
         in_use = tuple(member for member in members if not (preview.is_reinstalled and state.is_unused(member)))
         plan = self._guarded(plan, state, in_use, ())
         if verdict.newer is not None:
-            notice = f"the log of {verdict.newer.name} has later writes; without --from, backstay looks for a way to keep them"
+            notice = (
+                f"the WAL of {verdict.newer.name} contains later writes; omit --from to let backstay try to keep them"
+            )
             names = tuple(dict.fromkeys((*plan.replaces_serving, verdict.newer.name)))
             plan = replace(plan, replaces_serving=names, notices=(notice, *plan.notices))
         return self._preview_others(plan, founder, source.options)
@@ -337,10 +339,10 @@ class Planner:
         notices = [notice for notice in notices if notice.removeprefix(f"{founder}: ") not in preview.omissions]
         has_api_server = preview.api_server_port is not None or self._seen.having(Role.API_SERVER)
         if preview.is_of_kubernetes and self._hosts.statefulset:
-            notices.append("stop the API servers that use this etcd first, and start them again afterwards")
+            notices.append("first stop the API servers that use this etcd, and restart them afterwards")
         elif preview.is_of_kubernetes and not has_api_server:
             notices.append(
-                "these hosts run no API server: if Kubernetes uses this etcd, add its control-plane hosts to --hosts"
+                "no API server runs on these hosts: if Kubernetes uses this etcd, add its control-plane hosts to --hosts"
             )
         return tuple(notices)
 
@@ -397,10 +399,12 @@ class Planner:
         name, problem = next(iter((readable or present or problems).items()))
         if not present and self._hosts.statefulset:
             problem.next_step = advice(
-                "name a bucket, or a snapshot file on this machine: `backstay restore REPO --to FILE` writes one"
+                "specify a bucket or a snapshot file on this machine; `backstay restore REPO --to FILE` creates such a file"
             )
         elif not present:
-            problem.next_step = "with --hosts, --from names an absolute path on one of the hosts: copy the backup there"
+            problem.next_step = (
+                "with --hosts, --from must be an absolute path on one of the hosts: copy the backup there"
+            )
         return name, problem
 
     def _preview(self, host: RemoteHost, wanted: SourceOptions) -> Preview:
@@ -447,12 +451,12 @@ class Planner:
 
 def _situation(members: Members, *, is_named: bool, is_reinstalled: bool) -> str:
     if is_reinstalled:
-        return "the control plane was installed again, and its etcd has a new cluster"
+        return "the control plane was reinstalled, and its etcd created a new cluster"
     if not (serving := description.names_of(tuple(member for member in members if member.serves))):
-        return "no member of the cluster serves"
+        return "no etcd member is serving requests"
     if is_named:
-        return f"etcd serves on {serving}, and this recovery replaces its data"
-    return f"etcd serves on {serving}, but no majority has all data of the cluster"
+        return f"etcd is available on {serving}, and this recovery will replace its data"
+    return f"etcd is available on {serving}, but no majority of the members has all of the cluster's data"
 
 
 def _holders_text(state: ClusterState, source: Source) -> str:
@@ -462,7 +466,7 @@ def _holders_text(state: ClusterState, source: Source) -> str:
     stopped = description.names_of(
         tuple(member for member in holders if not member.serves and member.host != source.host)
     )
-    return (f", serves now on {serving}" if serving else "") + (f", also on {stopped}" if stopped else "")
+    return (f", currently served by {serving}" if serving else "") + (f", also on {stopped}" if stopped else "")
 
 
 def _locked_in(verdict: Verdict) -> list[Source]:

@@ -152,10 +152,10 @@ def bootstrap_options(
 def refuse_missing_members(facts: RecoverFacts, accounted_for: Collection[str]) -> None:
     """Raise an error if members on other hosts run, or could continue the old cluster. Each host in `seen` counts as a vote."""
     is_pod = facts.etcd.kind is InstallationKind.STATEFULSET
-    include = "scale the StatefulSet up to all its members" if is_pod else "add their hosts to --hosts"
+    include = "scale the StatefulSet up to include all members" if is_pod else "add their hosts to --hosts"
     if facts.running:
         raise errors.MembersRunning(
-            f"members of the old cluster still run: {', '.join(member.name for member in facts.running)}",
+            f"members of the old cluster are still running: {', '.join(member.name for member in facts.running)}",
             next_step=include,
         )
     voter = facts.voter
@@ -167,6 +167,6 @@ def refuse_missing_members(facts: RecoverFacts, accounted_for: Collection[str]) 
         missing = (voter.founder,)
     if missing:
         raise errors.MembersUnaccounted(
-            f"cannot create a new cluster, because etcd on {', '.join(missing)} could start again and continue the old cluster",
-            next_step=f"{include}; or, if they are lost for good, add{options('--gone', missing)}",
+            f"cannot create a new cluster because etcd on {', '.join(missing)} could restart and bring the old cluster back",
+            next_step=f"{include}, or, if they are permanently lost, add{options('--gone', missing)}",
         )

@@ -43,9 +43,9 @@ class Refusals:
             case verdicts.Finish(members):
                 resume = on_host(members[0].host, suggest(OWN, "sudo backstay recover --resume"))
                 return errors.RecoveryUnfinished(
-                    f"the join of {members[0].host} is not finished",
+                    f"{members[0].host} has not finished joining the cluster",
                     next_step=f"run `{self.command(Command('--resume'))}`"
-                    + ("" if self.hosts.statefulset else f"; or, if it was begun without --hosts, `{resume}`"),
+                    + ("" if self.hosts.statefulset else f", or `{resume}` if the join was started without --hosts"),
                 )
             case verdicts.Start(missing):
                 return self._unaccounted(missing, serves=bool(serving_clusters(seen.state.members)))
@@ -55,40 +55,42 @@ class Refusals:
             case verdicts.NeedsKey(locked, others):
                 instead = " or ".join(f"`{self.command_for(source)}`" for source in others)
                 return errors.KeyUnavailable(
-                    f"{name_with_host(locked)} may be the best source to recover from, but backstay needs a key to decrypt it",
-                    why="the given key does not fit" if has_tried_key else "",
-                    next_step="add --identity with the key or the recovery kit on this machine"
-                    + (f"; or, to give up its data, run {instead}" if instead else ""),
+                    f"{name_with_host(locked)} may be the best recovery source, but a private key is required to decrypt it",
+                    why="the specified key does not decrypt it" if has_tried_key else "",
+                    next_step="add --identity with the path to the private key or recovery kit on this machine"
+                    + (f"; or, to recover without its data, run {instead}" if instead else ""),
                 )
             case verdicts.Healthy(unread):
                 return errors.ClusterHealthy(
-                    "there is nothing to recover: all members serve the same data",
-                    why=f"{name_with_host(unread[0])} was not compared, because it needs --identity" if unread else "",
+                    "nothing to recover: all members are serving the same data",
+                    why=f"{name_with_host(unread[0])} was not compared because it requires --identity"
+                    if unread
+                    else "",
                     next_step=advice(
-                        "to return to other data, specify it with --from or --at. To keep this data after a loss, make a "
-                        "backup, and remove the hold that `backstay status` then names"
+                        "to restore different data, specify it with --from or --at. To keep the current data after a "
+                        "data loss, take a backup, then release the hold that `backstay status` reports"
                     ),
                 )
             case verdicts.Reconnect():
                 return network_refusal(verdict, seen.state.members, self._doctor)
             case verdicts.Refusing() | verdicts.Repair():
                 return errors.ClusterHealthy(
-                    f"there is nothing to recover: all members serve the same data, but {describe(verdict)}",
+                    f"nothing to recover: all members are serving the same data, but {describe(verdict)}",
                     next_step=f"run `{self._doctor}`",
                 )
             case verdicts.Choose():
                 return self.of_choice(verdict, [name_with_host(source) for source in verdict.sources])
             case verdicts.Join():
                 return errors.ClusterHealthy(
-                    f"{describe(verdict)}, and has this data already", next_step=f"run `{self.command(Command(''))}`"
+                    f"{describe(verdict)}, and it already has this data", next_step=f"run `{self.command(Command(''))}`"
                 )
             case verdicts.NoSource() | verdicts.Bootstrap():  # a bootstrap is refused only if it has no source
                 problems = (f"{host}: {why}" for host, found in seen.inventories.items() for why in found.problems[:3])
                 from_backups = self.command(Command("--from REPO --identity KEYFILE"))
                 return errors.SourceNotFound(
-                    "no host has usable data to recover from",
+                    "no usable recovery source was found on any host",
                     why="\n".join(problems),
-                    next_step=f"name the backups: `{from_backups}`. {IF_NEVER_USED}",
+                    next_step=f"specify where the backups are: `{from_backups}`. {IF_NEVER_USED}",
                 )
             case _:
                 assert_never(verdict)
@@ -102,14 +104,21 @@ class Refusals:
         """Raise `NoEtcdFound`, `HostsDiffer` or `Usage` if --hosts or the names in `gone` do not fit what was `seen`."""
         names = [member.name for member in seen.having(Role.MEMBER, Role.NEW)]
         if not names:
-            raise errors.NoEtcdFound("etcd runs on none of these hosts", next_step="add the hosts of etcd to --hosts")
+            raise errors.NoEtcdFound(
+                "etcd does not run on any of these hosts", next_step="add the etcd hosts to --hosts"
+            )
         if twice := [name for name in names if names.count(name) > 1]:
-            raise errors.HostsDiffer(f"two of the hosts have the name {twice[0]}")
+            raise errors.HostsDiffer(f"two of the hosts are named {twice[0]}")
         if running := [one.name for one in seen.elsewhere if one.name in names and one.status is not Status.SILENT]:
-            raise errors.HostsDiffer(f"an empty host has the name {running[0]}, but that member still runs elsewhere")
+            raise errors.HostsDiffer(
+                f"an empty host is named {running[0]}, but that member is still running on another host"
+            )
         for member in seen.having(Role.MEMBER):
             if member.host in gone or member.name in gone:
-                raise errors.Usage(f"{member.host} answers, so it is not gone", next_step="leave out its --gone")
+                raise errors.Usage(
+                    f"{member.host} is responding, so it cannot be declared lost",
+                    next_step="remove the --gone option for this host",
+                )
 
     def command_for(self, source: Source) -> Command:
         """The command that chooses `source`."""
@@ -132,10 +141,10 @@ class Refusals:
         include = "scale the StatefulSet up" if self.hosts.statefulset else "add its host to --hosts"
         if running := tuple(member for member in missing if member.status is not Status.SILENT):
             return errors.MembersRunning(
-                f"the member {names_of(running)} runs on a host that this command does not reach", next_step=include
+                f"member {names_of(running)} is running on a host that this command cannot reach", next_step=include
             )
-        situation = "the cluster serves, but its member" if serves else "the member"
+        situation = "the cluster is available, but" if serves else "the member"
         return errors.MembersUnaccounted(
-            f"{situation} {names_of(missing)} does not answer",
-            next_step=f"{include}; or, if it is lost for good, add{options('--gone', [one.name for one in missing])}",
+            f"{situation} {names_of(missing)} is not responding",
+            next_step=f"{include}, or, if it is permanently lost, add{options('--gone', [one.name for one in missing])}",
         )

@@ -112,7 +112,7 @@ def remove_members(session: Session, request: Request) -> None:
     """Remove the members that the plan names, through the serving member of this host."""
     etcd = this_host(session, request).facts().etcd
     for member in current_journal(session).plan.removed:
-        session.watch().begin(f"removing the member {member.name}", None)
+        session.watch().begin(f"removing member {member.name}", None)
         remove(member.id, member.name, (etcd.endpoint,), etcd.credentials, session.clock)
 
 
@@ -175,13 +175,13 @@ def check_rollback(
     has_changed_members = any(own.has_begun("remove") or own.has_begun("add") for own in recoveries)
     if journal.plan.source is None and (has_changed_members or journal.plan.removed):
         raise errors.RollbackRefused(
-            "a join cannot be undone, because the cluster never accepts a removed member again",
-            next_step="use --resume with the same --hosts, or make a new plan. The old data is kept",
+            "a join cannot be rolled back because a removed member can never rejoin the cluster",
+            next_step="use --resume with the same --hosts, or start a new recovery. The old data has been kept",
         )
     if running := [host.host for host in absent if any(map(accepts, host.peer_urls))]:
         raise errors.RollbackRefused(
-            f"etcd still runs on {', '.join(running)}, so there might be two clusters after a rollback",
-            next_step="power that host off, or repair ssh to it and leave out its --gone",
+            f"etcd is still running on {', '.join(running)}, so a rollback could result in two clusters",
+            next_step="power off that host, or restore SSH access to it and remove its --gone option",
         )
     for own in recoveries:
         this_host(session, request).recovery.require_undoable(own)
@@ -190,7 +190,7 @@ def check_rollback(
         stopping = {*gone, *(host.member for host in journal.plan.hosts)}
         if later := [name_of(member) for member in members if member.name and member.name not in stopping]:
             raise errors.RollbackRefused(
-                f"{', '.join(later)} joined the cluster after this recovery, and would keep the recovered data",
+                f"{', '.join(later)} joined the cluster after this recovery and would keep the recovered data",
                 next_step=advice("remove each of these members first: `sudo backstay recover --leave NAME`"),
             )
     return tuple(loss_of(own, this_host(session, request).tools.credentials, session.clock) for own in recoveries)
@@ -260,20 +260,20 @@ def _refuse_other_result(confirmed: PlannedSource, plan: RecoverPlan) -> None:
     if plan.revision_before < confirmed.revision or (plan.revision_before > confirmed.revision and not plan.adopts_log):
         why = f"revision {plan.revision_before} instead of {confirmed.revision}"
     elif confirmed.is_complete and plan.why_incomplete:
-        why = f"writes may be lost now, because {plan.why_incomplete}"
+        why = f"writes could now be lost because {plan.why_incomplete}"
     else:
         return
     raise errors.SourceChanged(
-        "the data is no longer what you have confirmed, so nothing was replaced",
+        "the source data has changed since you confirmed the plan, so nothing was replaced",
         where=plan.source,
         why=why,
-        next_step="roll back, and make a new plan",
+        next_step="roll back, then start a new recovery",
     )
 
 
 def _overtaken(other: RecoveryJournal) -> errors.BackstayError:
     return errors.RecoveryOvertaken(
-        f"somebody has begun another recovery on this host since: {other.plan.id}",
+        f"another recovery has since been started on this host: {other.plan.id}",
         where=str(other.path),
-        next_step=advice("undo it with `sudo backstay recover --rollback`, or go on host by host"),
+        next_step=advice("roll it back with `sudo backstay recover --rollback`, or continue on each host individually"),
     )

@@ -53,9 +53,9 @@ def start_backup(statefulset: StatefulSet, cronjob: BackupCronJob) -> str:
     try:
         created = statefulset.send("POST", statefulset.path("jobs", group="batch"), job)
     except errors.BackstayError as problem:
-        return f"no new backup was started, so the CronJob makes the next one: {problem}"
+        return f"could not start a new backup, so the next one will be taken by the CronJob: {problem}"
     log = suggest(READ_ONLY, "kubectl -n {} logs job/{}", statefulset.namespace, text(created, "metadata", "name"))
-    return f"a new backup has started; `{log}` shows its result"
+    return f"a new backup has started; run `{log}` to see the result"
 
 
 def _cronjobs(statefulset: StatefulSet) -> Iterator[BackupCronJob]:

@@ -38,11 +38,11 @@ _SELECTED_NODE = "volume.kubernetes.io/selected-node"
 _HOPELESS = ("ImagePullBackOff", "InvalidImageName", "CrashLoopBackOff")
 _START_ERRORS = (errors.ComponentStuck, errors.EndpointUnreachable, errors.MembershipStuck)
 _IF_NODE_IS_LOST = (
-    "start the node if you can. If it is switched off for good, delete its Node, or give that the taint "
-    "node.kubernetes.io/out-of-service: the pod then moves to another node, and a network volume moves with it. Only if the "
-    "volume was lost with the node, delete its claim and its pod too"
+    "start the node if possible. If it is permanently down, delete the Node or add the taint "
+    "node.kubernetes.io/out-of-service, so that the pod and any network volume move to another node. Delete the PVC "
+    "and the pod as well only if the volume was lost with the node"
 )
-_USE_A_FILE = "To use one, restore it to a file on this machine, and name that file with --from"
+_USE_A_FILE = "To use one of them, restore it to a file on this machine and specify that file with --from"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,18 +97,22 @@ class _JobSession(RemoteHost):
 
     def _located(self, kind: type[errors.BackstayError], step: str) -> str:
         """The commands of a pod are typed on this machine."""
-        return f"`{self._log}` shows what etcd and its start script do; {step}" if kind in _START_ERRORS else step
+        return (
+            f"check the output of etcd and its startup script with `{self._log}`; {step}"
+            if kind in _START_ERRORS
+            else step
+        )
 
     def _unreachable(self, what: str) -> BackstayError:
         problem = super()._unreachable(what)
         problem.next_step = (
-            "check that you may create pods/exec in this namespace, and that the node of the pod is ready"
+            "check that you have permission to create pods/exec in this namespace and that the pod's node is ready"
         )
         return problem
 
     def _other_version(self, found: str) -> BackstayError:
         problem = super()._other_version(found)
-        problem.next_step = f"use --image to name the image of release {backstay.__version__}"
+        problem.next_step = f"use --image to specify the image for version {backstay.__version__}"
         return problem
 
 
@@ -175,7 +179,7 @@ class _Connector:
         unread = () if lacks_no_backups else tuple(self._backups_claims)
         for claim in unread:  # now, because without these backups there may be no plan
             self._caller.warn(
-                f"the backups in the claim {claim} cannot be read: it is not ReadWriteMany. {_USE_A_FILE}"
+                f"the backups in PVC {claim} cannot be read because it is not ReadWriteMany. {_USE_A_FILE}"
             )
         answers = ThreadedWorkers().work({name: partial(self._open, name) for name in names}, 4 * POD_SECONDS)
         unreachable = {name: answer for name in names if isinstance(answer := answers[name], BackstayError)}
@@ -183,8 +187,8 @@ class _Connector:
         urls = [url for state in self._states.values() for url in state.peer_urls]
         if len(set(urls)) < len(urls):
             shared = errors.LayoutUnsupported(
-                f"the pods of {self._set} have no lasting peer URLs of their own",
-                next_step="let --initial-advertise-peer-urls have the name of the pod in its headless Service",
+                f"the pods of {self._set} do not have stable, unique peer URLs",
+                next_step="set --initial-advertise-peer-urls to the pod's DNS name in its headless Service",
             )
             connected = {}
             unreachable = dict.fromkeys(names, shared) | unreachable
@@ -243,37 +247,40 @@ class _Connector:
         """A Job would only get an empty directory of its own."""
         if self._needs_volumes and not self._set.claims_of(name) and ends_with_pod(self._set, name):
             raise errors.LayoutUnsupported(
-                "no Job can read data that ends with its pod",
-                next_step="keep backups, and move the data to claims. A change of the template deletes the data of all pods",
+                "the etcd data is on ephemeral pod storage, which a Job cannot read",
+                next_step="keep taking backups, and move the data to PVCs. Changing the pod template deletes the "
+                "data in all pods",
             )
 
     def _require_tools(self) -> None:
         if shutil.which("kubectl", path=self._caller.environment.get("PATH")) is None:
-            raise errors.Usage("--statefulset needs the program kubectl", next_step="put it on the PATH")
+            raise errors.Usage("--statefulset requires kubectl", next_step="install it in a directory on the PATH")
         if not self._job.image:
             raise errors.Usage(
-                f"no CronJob in {self._set.namespace} backs up {self._set.name}, so the image of backstay is unknown",
-                next_step="name that image with --image, so that a Job can read each volume",
+                f"cannot determine the backstay image because no CronJob in {self._set.namespace} backs up {self._set.name}",
+                next_step="specify the image with --image so that a Job can read each volume",
             )
 
     def _require_node(self, name: str) -> None:
         """A pod stays on a lost node until a person says that the node is gone. Its etcd may still run there."""
         node = text(self._pods[name], "spec", "nodeName")
         if is_on_lost_node(self._pods[name], self._set.cluster_object("nodes", node)):
-            raise errors.HostUnreachable(f"the node of {name} does not answer", where=node, next_step=_IF_NODE_IS_LOST)
+            raise errors.HostUnreachable(
+                f"the node that runs {name} is not responding", where=node, next_step=_IF_NODE_IS_LOST
+            )
 
     def _require_claims(self, name: str) -> None:
         for claim in self._set.claims_of(name).values():
             modes = self._set.access_modes(claim)
             if "ReadWriteOncePod" in modes:
                 raise errors.LayoutUnsupported(
-                    f"no Job can mount the claim {claim} beside {name}",
+                    f"a Job cannot mount PVC {claim} alongside {name}",
                     why="its access mode is ReadWriteOncePod",
-                    next_step=advice("restore each volume by hand, with `backstay restore REPO --to DIR/`"),
+                    next_step=advice("restore each volume manually with `backstay restore REPO --to DIR/`"),
                 )
             if not modes:
                 raise errors.HostUnreachable(
-                    f"the claim {claim} does not exist", next_step="create an empty claim with this name"
+                    f"PVC {claim} does not exist", next_step="create an empty PVC with this name"
                 )
 
     def _create_job(self, job: JsonObject) -> str:
@@ -324,15 +331,17 @@ class _Connector:
                 break
         if (node := text(pod, "spec", "nodeName")) and not statuses and text(pod, "status", "phase") == "Pending":
             raise errors.HostUnreachable(
-                f"the node of {name} has not reported on backstay's Job", where=node, next_step=_IF_NODE_IS_LOST
+                f"the node that runs {name} has not reported the status of backstay's Job",
+                where=node,
+                next_step=_IF_NODE_IS_LOST,
             )
         events = suggest(READ_ONLY, "kubectl -n {} get events{}", self._set.namespace, self._target.cluster_options)
         raise errors.HostUnreachable(
-            f"the Job for the volume of {name} does not start",
+            f"the Job for the volume of {name} did not start",
             where=job,
             why=why,
-            next_step=f"find the reason with `{events}`. Only if the volume is lost for good, delete its claim and its pod: "
-            "the StatefulSet then creates empty ones",
+            next_step=f"run `{events}` to find the cause. If the volume is permanently lost (and only then), delete "
+            "its PVC and pod so that the StatefulSet creates empty replacements",
         )
 
     def _describe(self, name: str) -> PodDescription:

@@ -55,13 +55,14 @@ _OF_DATA = frozenset(
     )
 )
 _TASKS = {
-    disk.full.cause: "enlarge the claim of this pod",
+    disk.full.cause: "expand this pod's PVC",
     tls.expired.cause: "renew the certificate in its Secret",
-    tls.wrong.cause: "correct the certificate in its Secret",
+    tls.wrong.cause: "fix the certificate in its Secret",
 }
 _RESTORE_BY_HAND = (
-    "the data is in a hostPath, which --statefulset cannot recover. If the other members serve, replace this member by "
-    "hand. If not, stop all pods, and restore the directory on each node, with `backstay restore REPO --to DIR/`"
+    "the data is on a hostPath volume, which --statefulset cannot recover. If the other members are healthy, replace "
+    "this member manually. Otherwise, stop all pods and restore the directory on each node with `backstay restore "
+    "REPO --to DIR/`"
 )
 
 
@@ -111,7 +112,7 @@ def _diagnose_in_jobs(
         return replace(
             diagnosis,
             cause=members.emptied.cause,
-            sentence="The cluster has never had a key. Unless it is new, its pods have started on empty volumes",
+            sentence="The cluster has never stored a key. Unless it is new, its pods were started on empty volumes",
             next_command=suggest(OWN, "backstay recover {}", volumes.target.option),
             severity=Severity.WARNING,
         )
@@ -188,9 +189,7 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
         row = replace(row, next_command=fix)
     elif row.cause == process.credentials_refused.cause:
         login = suggest(OWN, "backstay doctor {} --user root", target.option)
-        row = replace(
-            row, decision="give the password of an etcd user, or correct the certificates", next_command=login
-        )
+        row = replace(row, decision="provide the password of an etcd user, or fix the certificates", next_command=login)
     elif row.cause != NONE:
         row = replace(row, decision=_task_for_pod(row), next_command="")
     remedy = row.decision or f"run `{row.next_command}`"
@@ -210,5 +209,5 @@ def _for_pod(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
 def _task_for_pod(row: HostDiagnosis) -> str:
     """Only Kubernetes knows why a pod with sound data does not run, and the sheet has its words."""
     is_whole = row.seen is not None and row.seen.data is Data.WHOLE
-    intact = f". The data of {row.host} is intact, so keep its claim" if is_whole else ""
-    return _TASKS.get(row.cause, f"begin with the facts that doctor marks with !{intact}")
+    intact = f". The data of {row.host} is intact, so do not delete its PVC" if is_whole else ""
+    return _TASKS.get(row.cause, f"start with the items that doctor marks with !{intact}")

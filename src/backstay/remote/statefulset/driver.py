@@ -60,7 +60,7 @@ class StatefulSetDriver(Driver):
         if plan.source is None:
             return plan
         notices = [
-            f"the backups in the claim {claim} were not read, and may be newer" for claim in self._volumes.unread_claims
+            f"the backups in PVC {claim} were not read and may be newer" for claim in self._volumes.unread_claims
         ]
         return replace(plan, notices=(*plan.notices, *notices), scaled=str(self._set))
 
@@ -81,15 +81,15 @@ class StatefulSetDriver(Driver):
         """A Job has no repository. The next backup of the CronJob records the recovery, or its rollback."""
 
     def _snapshot_reminder(self) -> str:
-        return "take a new snapshot now: the new log continues no older backup"
+        return "take a new snapshot now, because the new WAL cannot be replayed on top of older backups"
 
     def _check_hosts(self) -> None:
         for problem in self._hosts.unreachable.values():
             raise problem
         if left := [claim for name in self._gone for claim in self._set.left_claims(name)]:
             raise errors.MembersUnaccounted(
-                f"a member of --gone still has its claim, which may have newer data: {', '.join(left)}",
-                next_step="scale the StatefulSet up to all its members, and leave out --gone",
+                f"a member specified with --gone still has a PVC, which may contain newer data: {', '.join(left)}",
+                next_step="scale the StatefulSet up to include all members, and omit --gone",
             )
         super()._check_hosts()
 
@@ -162,7 +162,7 @@ def login_notices(first_pod: str, image: str) -> list[str]:
     if "." in tag and version_numbers(tag) < _OLDEST_IMAGE:
         return []
     return [
-        f"with a password, Bitnami's newest start script cannot start {first_pod} on existing data. If the log of that pod "
-        'then says "Failed to enable etcd authentication", give the pods the variable ETCDCTL_USER with the value root:PASSWORD, '
-        "and continue with --resume"
+        f"when a password is set, the latest Bitnami startup script cannot start {first_pod} on existing data. If "
+        'that pod logs "Failed to enable etcd authentication", set the environment variable ETCDCTL_USER to '
+        "root:PASSWORD on the pods, then continue with --resume"
     ]

@@ -12,7 +12,7 @@ from backstay.remote.statefulset.connection import Volumes
 from backstay.remote.statefulset.workload import StatefulSet
 
 _HOW_TO_PAUSE = {
-    "Argo CD": "switch off the automated sync of its Application",
+    "Argo CD": "disable automated sync for its Application",
     "Flux": "suspend its HelmRelease or Kustomization",
 }
 
@@ -36,9 +36,9 @@ def refuse_template_managers(statefulset: StatefulSet, *, is_paused: bool) -> No
 
 def _refuse(statefulset: StatefulSet, dangers: Sequence[Obstacle], controllers: Sequence[Obstacle]) -> None:
     if obstacles := [*dangers, *controllers]:
-        again = "run the same command with --skip-preflight" if controllers else "run the same command again"
+        again = "rerun the command with --skip-preflight" if controllers else "rerun the command"
         raise errors.StartPrevented(
-            f"something would interfere with the recovery of {statefulset}, so nothing was changed",
+            f"preflight checks found a conflict with the recovery of {statefulset}, so nothing was changed",
             why="; ".join(obstacle.why for obstacle in obstacles),
             next_step=f"{'; '.join(obstacle.remedy for obstacle in obstacles)}; then {again}",
         )
@@ -51,22 +51,22 @@ def _pre_stop(statefulset: StatefulSet) -> str:
 def _deleting_hook(statefulset: StatefulSet) -> Iterator[Obstacle]:
     if re.search(r"\brm\s", _pre_stop(statefulset)):
         yield Obstacle(
-            why="the preStop hook of the pods deletes files, so the old data could not be kept",
-            remedy="copy the data of the volumes, and remove that hook from the StatefulSet and its pods",
+            why="the pods' preStop hook deletes files, so the old data could not be preserved",
+            remedy="copy the data from the volumes, then remove the hook from the StatefulSet and its pods",
         )
 
 
 def _doubts(statefulset: StatefulSet, plan: ClusterPlan) -> Iterator[Obstacle]:
     if plan.replaces_serving and _pre_stop(statefulset):
         yield Obstacle(
-            why="the preStop hook of the pods may remove their members or their data, so that no rollback works",
+            why="the pods' preStop hook may remove their members or data, which would make a rollback impossible",
             remedy="save a snapshot of the running cluster",
         )
     following = int(statefulset.pod_names[-1].rpartition("-")[2]) + 1
     for claim in statefulset.left_claims(f"{statefulset.name}-{following}"):
         yield Obstacle(
-            why=f"the claim {claim} is left from more replicas, and was not compared",
-            remedy="scale the StatefulSet up again, unless that data is obsolete",
+            why=f"PVC {claim} is left over from a higher replica count and was not compared",
+            remedy="scale the StatefulSet back up, unless that data is obsolete",
         )
 
 
@@ -74,12 +74,13 @@ def _dangers(volumes: Volumes) -> Iterator[Obstacle]:
     if any(state.restores_itself for state in volumes.states.values()):
         yield Obstacle(
             why="with ETCD_DISASTER_RECOVERY, a pod that starts without a quorum deletes its data",
-            remedy="set only that variable to `no` in the StatefulSet itself. Do not switch off the chart's "
-            "disasterRecovery.enabled: Helm may then delete the claim with the chart's snapshots",
+            remedy="set only that environment variable to `no`, directly in the StatefulSet. Do not turn off "
+            "disasterRecovery.enabled in the chart, because Helm may then delete the PVC that holds the chart's "
+            "snapshots",
         )
     if text(volumes.statefulset.manifest, "spec", "persistentVolumeClaimRetentionPolicy", "whenScaled") == "Delete":
         yield Obstacle(
-            why="scaling down would delete the claims",
+            why="scaling down would delete the PVCs",
             remedy="set persistentVolumeClaimRetentionPolicy.whenScaled to Retain",
         )
 
@@ -87,15 +88,17 @@ def _dangers(volumes: Volumes) -> Iterator[Obstacle]:
 def _controllers(statefulset: StatefulSet, *, scales: bool) -> Iterator[Obstacle]:
     for owner in mappings(statefulset.manifest, "metadata", "ownerReferences"):
         yield Obstacle(
-            why=f"it belongs to the {owner['kind']} {owner['name']}",
-            remedy=f"pause the operator of that {owner['kind']}",
+            why=f"it is owned by {owner['kind']} {owner['name']}",
+            remedy=f"pause the operator that manages that {owner['kind']}",
         )
     if not scales:
         return
     if tool := gitops_tool(statefulset.manifest):
-        yield Obstacle(why=f"{tool} may scale it up again", remedy=_HOW_TO_PAUSE[tool])
+        yield Obstacle(why=f"{tool} may scale it back up", remedy=_HOW_TO_PAUSE[tool])
     for scaler in statefulset.api.collection(statefulset.path("horizontalpodautoscalers", group="autoscaling")):
         scaled = scaler["spec"]["scaleTargetRef"]
         if (scaled["kind"], scaled["name"]) == ("StatefulSet", statefulset.name):
             name = text(scaler, "metadata", "name")
-            yield Obstacle(why=f"the HorizontalPodAutoscaler {name} sets its replicas", remedy="remove that autoscaler")
+            yield Obstacle(
+                why=f"HorizontalPodAutoscaler {name} controls its replica count", remedy="remove that autoscaler"
+            )

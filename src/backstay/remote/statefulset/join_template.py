@@ -97,7 +97,7 @@ class JoinTemplate:
         container = self._container_in(manifest)
         edited = joining(container)
         if edited is None:
-            raise errors.ComponentStuck(f"somebody has changed the template of {self._set} meanwhile")
+            raise errors.ComponentStuck(f"the pod template of {self._set} was modified during the recovery")
         if edited == container:
             return self._holding(manifest)
         revision = text(manifest, "status", "updateRevision")
@@ -139,7 +139,9 @@ class JoinTemplate:
             if answer.status != _CONFLICT:
                 self._set.api.require(answer, "PATCH", self._path)
                 return self._observed()
-        raise errors.ComponentStuck(f"something keeps changing {self._set}", next_step="pause what manages it")
+        raise errors.ComponentStuck(
+            f"another client keeps modifying {self._set}", next_step="pause the controller or tool that manages it"
+        )
 
     def _observed(self) -> JsonObject:
         """The object, as soon as its status belongs to its spec."""
@@ -148,8 +150,8 @@ class JoinTemplate:
             if mapping(manifest, "status").get("observedGeneration") == manifest["metadata"].get("generation"):
                 return manifest
         raise errors.ComponentStuck(
-            f"Kubernetes has not acted on the last change of {self._set}",
-            next_step="check that kube-controller-manager runs, then run the same command again",
+            f"Kubernetes has not processed the latest change to {self._set}",
+            next_step="check that kube-controller-manager is running, then rerun the command",
         )
 
 

@@ -50,7 +50,7 @@ def renew_member(session: Session, login: Login, old: MemberId | None, peer_urls
 
 def promote_member(session: Session, login: Login, peer_urls: tuple[str, ...], name: str) -> None:
     """Give the learner its vote, once it has all data."""
-    session.watch().begin(f"waiting until {name} has copied the data", None)
+    session.watch().begin(f"waiting for {name} to replicate the data", None)
     with _membership(session, login) as membership:
         membership.promote(peer_urls, name, look=membership.append_entry)
         membership.settle()

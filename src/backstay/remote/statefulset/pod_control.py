@@ -56,7 +56,9 @@ class PodControl:
             if text(self._set.pod(name), "metadata", "uid") not in ("", text(old, "metadata", "uid")):
                 return
         look = suggest(READ_ONLY, "kubectl -n {} get events", self._set.namespace)
-        raise errors.ComponentStuck(f"Kubernetes has created no new pod {name}", next_step=f"`{look}` shows why")
+        raise errors.ComponentStuck(
+            f"Kubernetes has not recreated pod {name}", next_step=f"run `{look}` to find the cause"
+        )
 
     def stop_all(self) -> None:
         """Scale to zero, and wait until all pods are gone. Raises `ComponentStuck`."""
@@ -67,7 +69,8 @@ class PodControl:
                 return
             if self._set.read()["spec"]["replicas"]:
                 raise errors.ComponentStuck(
-                    f"something has scaled {self._set} up again", next_step="pause whatever manages its replicas"
+                    f"another client scaled {self._set} back up",
+                    next_step="pause the controller or tool that manages its replica count",
                 )
             for pod in pods:
                 self._delete(pod)  # with OrderedReady, the controller would wait for broken pods
@@ -139,8 +142,8 @@ class PodControl:
             "ReadWriteMany" not in self._set.access_modes(one) for one in claims
         ):
             raise errors.ComponentStuck(
-                f"{name} was scheduled to {node}, but backstay's Job has its volume on {self.nodes[name]}",
-                next_step="nothing is damaged: the Job ends now, and the next one follows the pod",
+                f"{name} was scheduled on {node}, but backstay's Job has its volume mounted on {self.nodes[name]}",
+                next_step="no data was harmed: the Job will now exit, and the next Job will run on the pod's node",
             )
 
     @property
@@ -169,4 +172,4 @@ class PodControl:
 
     def _stuck(self, name: str) -> errors.BackstayError:
         look = suggest(READ_ONLY, "kubectl -n {} describe pod {}", self._set.namespace, name)
-        return errors.ComponentStuck(f"the pod {name} did not stop", next_step=f"find the reason with `{look}`")
+        return errors.ComponentStuck(f"pod {name} did not stop", next_step=f"run `{look}` to find the cause")

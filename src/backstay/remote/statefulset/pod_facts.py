@@ -24,8 +24,8 @@ from backstay.remote.statefulset.pod_log import log_lines
 from backstay.remote.statefulset.workload import StatefulSet, words_of
 from backstay.text.plural import counted
 
-EMPTY_DIR = "in an emptyDir, which ends with the pod"
-IN_CONTAINER = "only inside its container: no volume is mounted"
+EMPTY_DIR = "in an emptyDir, which is deleted with the pod"
+IN_CONTAINER = "only inside the container, because no volume is mounted"
 
 _CLIENT_PORT = 2379
 _METRICS_SECONDS = 5.0
@@ -131,7 +131,7 @@ def _process(pod: JsonObject | None, status: JsonObject, now: float, *, is_faili
     if pod is None:
         draft.mark("the pod does not exist")
     elif running is None:
-        draft.mark(text(status, "state", "waiting", "reason") or "none runs")
+        draft.mark(text(status, "state", "waiting", "reason") or "not running")
     else:
         started = time_of(text(running, "startedAt"))
         draft.add(start_text(now - started) if started is not None else "runs")

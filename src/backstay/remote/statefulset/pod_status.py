@@ -37,9 +37,9 @@ def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
     )
     if is_on_lost_node(pod, statefulset.cluster_object("nodes", text(pod, "spec", "nodeName"))):
         return row
-    unseen = f"doctor could read only the status and the log of the pod, because {obstacle}"
+    unseen = f"doctor could read only the pod's status and log because {obstacle}"
     if "running" not in mapping(statefulset.status_in(pod), "state"):
-        fact = "etcd does not run" if pod is not None else "the pod does not exist"
+        fact = "etcd is not running" if pod is not None else "the pod does not exist"
         if error := parse_log(name, log_lines(statefulset, name)).last_error:
             fact += f" ({error})"
         return replace(row, state=DOWN, cause=ETCD_NOT_RUNNING.code, sentence=f"{fact}; {unseen}")
@@ -47,7 +47,7 @@ def row_from_status(name: str, volumes: Volumes, now: float) -> HostDiagnosis:
     return replace(
         row,
         cause=CHECKS_UNFINISHED.code,
-        sentence=f"etcd runs, and its pod is {'ready' if is_ready else 'not ready'}; {unseen}",
+        sentence=f"etcd is running and its pod is {'ready' if is_ready else 'not ready'}; {unseen}",
         severity=Severity.WARNING if is_ready else Severity.ERROR,
         vitals=(Vitals(name=name, id=name, now=now, is_local=True),),
     )
@@ -62,12 +62,12 @@ def with_lost_data(rows: Sequence[HostDiagnosis], volumes: Volumes) -> list[Host
 
     def advised(row: HostDiagnosis) -> HostDiagnosis:
         if row.host == replaceable == pod_in_replacement(statefulset):
-            sentence = "the replacement of this member is not finished"
+            sentence = "the replacement of this member has not finished"
             row = replace(row, cause=installation.recovery_open.cause, sentence=sentence, severity=Severity.ERROR)
             return _with_recover(row, volumes, Command(" --resume"))
         if row.host not in lost or 2 * len(ready) <= len(rows):
             return row
-        sentence = f"this member has lost its data; that lies {place_of_data(statefulset, row.host)}"
+        sentence = f"this member has lost its data, which is stored {place_of_data(statefulset, row.host)}"
         row = replace(row, state=DOWN, cause=members.no_data.cause, sentence=sentence, severity=Severity.ERROR)
         if row.host == replaceable:
             return _with_recover(row, volumes, NO_COMMAND)
@@ -77,9 +77,9 @@ def with_lost_data(rows: Sequence[HostDiagnosis], volumes: Volumes) -> list[Host
 
 
 def _with_recover(row: HostDiagnosis, volumes: Volumes, option: Command) -> HostDiagnosis:
-    task = "restart no other pod. The next command replaces only this member"
+    task = "do not restart any other pod. The next command replaces only this member"
     if not volumes.target.image and volumes.cronjob is None:
-        task += "; add --image with the image of backstay"
+        task += "; specify the backstay image with --image"
     command = suggest(OWN, "backstay recover {}{}", volumes.target.option, option)
     return replace(row, decision=task, next_command=command)
 
@@ -91,8 +91,9 @@ def _with_steps_by_hand(row: HostDiagnosis, volumes: Volumes, ready: str) -> Hos
     return replace(
         row,
         decision=advice(
-            "restart no other pod, and save a snapshot. Then replace this member: set the updateStrategy OnDelete and "
-            "--initial-cluster-state=existing, run etcdctl's member remove and member add in {}, and delete only the pod {}",
+            "save a snapshot, and do not restart any other pod. Then replace this member: set updateStrategy to "
+            "OnDelete, set --initial-cluster-state=existing, run etcdctl member remove and member add in {}, and "
+            "delete only pod {}",
             ready,
             row.host,
         ),

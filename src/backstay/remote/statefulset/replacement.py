@@ -109,14 +109,14 @@ class Replacement:
     def carry_out(self, plan: ReplacementPlan) -> ReplacementReport:
         """Raises `JoinRefused` if the cluster has changed since the `plan`, `MembershipStuck` and `ComponentStuck`."""
         if self._look() != plan:
-            raise _refusal(self._pod, "the cluster has changed since the plan", "run the same command again")
+            raise _refusal(self._pod, "the cluster has changed since the plan was created", "rerun the command")
         self._template.hold()
         if not plan.serves:
             if not plan.is_copying:
                 self._start_learner(plan)
             self._promote(plan)
         if not wait_until(lambda: not self._silent(), self._clock, timeout=ANSWER_SECONDS, interval=POLL_SECONDS):
-            return ReplacementReport(replaced=self._pod, outdated=(), problem="not all members serve")
+            return ReplacementReport(replaced=self._pod, outdated=(), problem="not all members are healthy")
         return ReplacementReport(replaced=self._pod, outdated=self._template.release(), problem="")
 
     def _look(self) -> ReplacementPlan:
@@ -145,8 +145,8 @@ class Replacement:
             if logged := control.last_error(self._pod):
                 add_last_error(problem, logged)
             problem.next_step = (
-                "the other members still serve. Run the same command again: it goes on waiting if the member is still copying, "
-                "which takes minutes for a large store"
+                "the other members are still healthy. Rerun the command to keep waiting if the member is still "
+                "replicating, which can take minutes for a large database"
             )
             raise
 
@@ -166,17 +166,21 @@ def plan_replacement(
     _require_one_cluster(pod, own, others)
     listed = next(iter(others.values())).lists
     if not listed:
-        raise _refusal(pod, "etcd has not given the list of its members", "if etcd needs a password, add --user NAME")
+        raise _refusal(pod, "etcd did not return its member list", "if etcd requires a password, add --user NAME")
     old = next((one for one in listed if set(one.peer_urls) & set(own.peer_urls)), None)
     remaining = [one for one in listed if one is not old]
     if {one.id for one in remaining} != {other.id for other in others.values()}:
-        raise _refusal(pod, "the other pods are not exactly the other members", "compare etcd's list with the pods")
+        raise _refusal(
+            pod,
+            "the remaining pods do not match the remaining etcd members",
+            "compare etcd's member list with the pods",
+        )
     initial = set(members[pod].initial_peer_urls)
     if initial and initial != {*own.peer_urls, *(url for one in remaining for url in one.peer_urls)}:
         raise _refusal(
             pod,
-            "--initial-cluster in the template does not list these members, so etcd would not join",
-            "set the updateStrategy OnDelete, so that no pod restarts, and then correct that flag",
+            "--initial-cluster in the pod template does not list these members, so etcd would fail to join",
+            "set updateStrategy to OnDelete so that the pods do not restart, then correct the flag",
         )
     return ReplacementPlan(
         statefulset=statefulset,
@@ -192,13 +196,19 @@ def plan_replacement(
 
 def _require_one_cluster(pod: str, own: MemberState, others: Mapping[str, MemberState]) -> None:
     if silent := [name for name, other in others.items() if not other.serves]:
-        raise _refusal(pod, f"etcd does not serve in {', '.join(silent)}", "delete no pod, and wait for that member")
+        raise _refusal(
+            pod,
+            f"etcd is not serving requests in {', '.join(silent)}",
+            "wait for that member to recover, and do not delete any pods",
+        )
     serving = [*others.values(), *([own] if own.serves else [])]
     if len({one.cluster_id for one in serving}) > 1:
-        raise _refusal(pod, "the pods serve different clusters", "save a snapshot of each, and compare them")
+        raise _refusal(
+            pod, "the pods belong to different etcd clusters", "save a snapshot of each cluster and compare them"
+        )
 
 
 def _refusal(pod: str, why: str, next_step: str) -> errors.BackstayError:
     return errors.JoinRefused(
-        f"the member of {pod} cannot be replaced now, so nothing was changed", why=why, next_step=next_step
+        f"the etcd member in {pod} cannot be replaced now, so nothing was changed", why=why, next_step=next_step
     )

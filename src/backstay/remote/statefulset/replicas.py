@@ -21,14 +21,14 @@ def without_pods(target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
     diagnosis = ClusterDiagnosis(
         cause=ETCD_NOT_RUNNING.code,
         sentence=f"{statefulset} has no replicas",
-        decision="scale it up to the number of its members. It has no claims, so its pods may start without data",
+        decision="scale it up to the number of etcd members. It has no PVCs, so its pods may start without data",
         severity=Severity.ERROR,
         hosts=(),
     )
     claimed = statefulset.count_claimed_pods()
     if not claimed:
         return diagnosis
-    sentence = f"{diagnosis.sentence}, but the claims of {counted(claimed, 'pod')} exist"
+    sentence = f"{diagnosis.sentence}, but PVCs exist for {counted(claimed, 'pod')}"
     return _scaling_up(replace(diagnosis, sentence=sentence), claimed, target, statefulset)
 
 
@@ -48,15 +48,15 @@ def with_missing_replicas(diagnosis: ClusterDiagnosis, target: Target, statefuls
     diagnosis = replace(
         diagnosis,
         cause=quorum.unreachable.cause if serving else quorum.lost.cause,
-        sentence=f"{statefulset} has {counted(len(rows), 'replica')}, but its etcd has {len(members)} members",
+        sentence=f"{statefulset} has {counted(len(rows), 'replica')}, but the etcd cluster has {len(members)} members",
         severity=max(diagnosis.severity, Severity.WARNING),
     )
     if statefulset.count_claimed_pods() >= len(members):
         return _scaling_up(diagnosis, len(members), target, statefulset)
     return replace(
         diagnosis,
-        decision="no claims are left for all of the missing pods. Scale it up only if they get their old data back; "
-        "otherwise go on without those members",
+        decision="not all of the missing pods still have a PVC. Scale it up only if the pods will get their old data "
+        "back; otherwise, continue without those members",
         next_command=suggest(OWN, "backstay recover {}{}", target.option, options("--gone", missing)),
     )
 
@@ -70,7 +70,7 @@ def _with_left_claims(diagnosis: ClusterDiagnosis, target: Target, statefulset: 
     if claimed <= len(rows):
         return diagnosis
     task = advice(
-        "the claims of {} pods exist. Unless their members were removed, scale it up again first; otherwise {}",
+        "PVCs exist for {} pods. Unless their members were removed, scale it back up first; otherwise, {}",
         claimed,
         diagnosis.decision or f"run `{diagnosis.next_command}`",
     )
@@ -84,4 +84,4 @@ def _scaling_up(
     where = (statefulset.namespace, statefulset.name, now, replicas, target.cluster_options)
     # With --current-replicas, kubectl refuses if somebody has scaled meanwhile. So this never scales down.
     command = suggest(ROUTINE, "kubectl -n {} scale statefulset {} --current-replicas {} --replicas {}{}", *where)
-    return replace(diagnosis, decision="scale it up again", next_command=command)
+    return replace(diagnosis, decision="scale it back up", next_command=command)

@@ -56,8 +56,9 @@ def refuse_random_level(label: str, name: str) -> None:
     """Raise `LayoutUnsupported` if a Job like the pod `name` has got a `label` with a level of its own."""
     if _WITH_CATEGORIES.fullmatch(label):
         raise errors.LayoutUnsupported(
-            f"a Job would take the volume of {name} away from etcd, so backstay has not mounted it",
-            why="the node uses SELinux, and the pod has no fixed level: all files would be relabelled for the Job",
-            next_step="give etcd's container a level in the StatefulSet (securityContext.seLinuxOptions.level, for example "
-            "s0:c123,c456). Let Kubernetes create the pods again, one at a time, then run the same command again",
+            f"the volume of {name} was not mounted because mounting it in a Job would make it inaccessible to etcd",
+            why="the node uses SELinux and the pod has no fixed SELinux level, so all files would be relabelled for the Job",
+            next_step="set an SELinux level for the etcd container in the StatefulSet "
+            "(securityContext.seLinuxOptions.level, for example s0:c123,c456). Let Kubernetes recreate the pods one "
+            "at a time, then rerun the command",
         )

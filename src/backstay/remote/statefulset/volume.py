@@ -75,7 +75,7 @@ def enter_pod(session: Session, pod: PodDescription) -> VolumeState:
     host.path(FILE).write_text(json.dumps(to_json(settings)))
     found = discover(host.root)
     if (etcd := found.chosen) is None or etcd.data_dir is None or not etcd.name:
-        raise _unsupported("; ".join(found.reasons[1:]) or "a script computes the name of the member")
+        raise _unsupported("; ".join(found.reasons[1:]) or "the member name is computed by a script")
     volume = ""
     if pod.needs_volume:
         volume = _volume_of(etcd, "data-dir", pod)
@@ -122,7 +122,7 @@ def _flags(pod: PodDescription, variables: Mapping[str, str]) -> dict[str, str]:
         raise _unsupported(str(problem)) from problem
     for flag in ("name", "data-dir", "wal-dir", "initial-advertise-peer-urls"):
         if typed.get(flag) != marked.get(flag) or {"$", "`"} & set(typed.get(flag, "")):
-            raise _unsupported(f"a script computes --{flag}")
+            raise _unsupported(f"--{flag} is computed by a script")
     flags = etcd_flags.of_image(pod.image) | etcd_flags.of_variables(variables) | typed
     flags.pop("root-password", None)
     return flags
@@ -136,7 +136,7 @@ def _volume_of(etcd: Installation, flag: str, pod: PodDescription) -> str:
     directory = PurePosixPath(etcd.flags.get(flag, ""))
     volumes = [volume for volume in (*pod.volumes, *pod.host_paths) if directory.is_relative_to(volume)]
     if not volumes:
-        raise _unsupported(f"--{flag} is not on a claim of this pod: {etcd.flags.get(flag, 'it is not set')}")
+        raise _unsupported(f"--{flag} is not on one of this pod's PVCs: {etcd.flags.get(flag, 'it is not set')}")
     return max(volumes, key=len)
 
 
@@ -172,16 +172,17 @@ def _require_reachable(session: Session, etcd: Installation, peer_urls: tuple[st
 
     if not wait_until(is_state_known, session.clock, timeout=_REACH_SECONDS):
         raise errors.HostUnreachable(
-            "etcd runs, but backstay's pod cannot connect to it",
+            "etcd is running, but backstay's pod cannot connect to it",
             where=etcd.endpoint,
-            next_step="let the NetworkPolicy admit pods with the label app.kubernetes.io/name=backstay, and set "
-            "publishNotReadyAddresses in the headless Service",
+            next_step="allow pods with the label app.kubernetes.io/name=backstay in the NetworkPolicy, and set "
+            "publishNotReadyAddresses on the headless Service",
         )
 
 
 def _unsupported(why: str) -> errors.BackstayError:
     return errors.LayoutUnsupported(
-        "the template of the StatefulSet does not show where this member is",
+        "cannot locate this member from the StatefulSet's pod template",
         why=why,
-        next_step="give etcd a claim, and set its name, its peer URL and its data directory with flags or ETCD_ variables",
+        next_step="store the etcd data on a PVC, and set the member name, peer URL and data directory with flags or "
+        "ETCD_ environment variables",
     )

@@ -25,7 +25,7 @@ _REFERENCE = re.compile(r"([a-z0-9][a-z0-9-]*)/([a-z0-9][a-z0-9.-]*)")
 def parse_reference(reference: str) -> tuple[str, str]:
     """The namespace and the name. Raises `Usage`."""
     if (found := _REFERENCE.fullmatch(reference)) is None:
-        raise errors.Usage(f"`{reference}` does not have the form NAMESPACE/NAME", where="--statefulset")
+        raise errors.Usage(f"`{reference}` is not in the form NAMESPACE/NAME", where="--statefulset")
     return found[1], found[2]
 
 
@@ -55,9 +55,9 @@ class StatefulSet:
         found = self.api.get(self.path("statefulsets", self.name, group="apps"))
         if found is None:
             raise errors.NoEtcdFound(
-                f"the StatefulSet {self} does not exist",
+                f"StatefulSet {self} does not exist",
                 where=f"context {self.api.access.context}",
-                next_step=f"`{suggest(READ_ONLY, 'kubectl get statefulsets --all-namespaces')}` lists the names",
+                next_step=f"list the StatefulSets with `{suggest(READ_ONLY, 'kubectl get statefulsets --all-namespaces')}`",
             )
         return found
 
@@ -72,8 +72,8 @@ class StatefulSet:
         """The names of its `replicas`. Raises `InstallationUnclear` if there are none."""
         if not self.replicas:
             raise errors.InstallationUnclear(
-                f"{self} has no replicas, so the number of its members is unknown",
-                next_step=f"scale it up again, or give it the annotation {REPLICAS} with that number",
+                f"{self} has no replicas, so the number of etcd members is unknown",
+                next_step=f"scale it back up, or set the annotation {REPLICAS} to the number of members",
             )
         return tuple(map(self._pod_name, range(self.replicas)))
 
@@ -93,7 +93,7 @@ class StatefulSet:
         ]
         if not (starting or named):
             raise errors.NoEtcdFound(
-                f"no container of {self} runs etcd", next_step="name the StatefulSet of etcd itself"
+                f"no container in {self} runs etcd", next_step="specify the StatefulSet that runs etcd"
             )
         return (starting or named)[0]
 

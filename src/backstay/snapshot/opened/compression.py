@@ -35,10 +35,10 @@ def pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
             raise
         tool = {"zstd": "zstd -d --long=31", "xz": "xz -d"}[kind]
         raise errors.FormatInvalid(
-            "unpacking the file takes more memory than backstay allows",
+            "decompressing the file would exceed backstay's memory limit",
             where=where,
             why=str(problem),
-            next_step=f"unpack the file with `{tool} < FILE > NEW-FILE`, and specify the new file",
+            next_step=f"decompress the file with `{tool} < FILE > NEW-FILE` and specify the new file",
         ) from problem
 
 
@@ -53,7 +53,7 @@ def _unzlib(source: BinaryIO) -> Iterator[bytes]:
     while not decompressor.eof:
         data = decompressor.unconsumed_tail or source.read(PIECE_BYTES)
         if not data:
-            raise EOFError("the end of the file is missing")
+            raise EOFError("the file is truncated")
         yield decompressor.decompress(data, PIECE_BYTES)
 
 
@@ -64,7 +64,7 @@ def _unxz(source: BinaryIO) -> Iterator[bytes]:
         decompressor = lzma.LZMADecompressor(memlimit=MOST_MEMORY_BYTES)
         while not decompressor.eof:
             if decompressor.needs_input and not data and not (data := source.read(PIECE_BYTES)):
-                raise EOFError("the end of the file is missing")
+                raise EOFError("the file is truncated")
             yield decompressor.decompress(data, PIECE_BYTES)
             data = b""
         data = decompressor.unused_data

@@ -71,21 +71,21 @@ def open_directory(
             raise _without_wal(path, file.path, wal_directory or member / "wal")
         else:
             raise errors.DirectoryInconsistent(
-                f"the database and the log of `{path}` do not match"
+                f"the database and the WAL in `{path}` do not match"
                 if file is not None
-                else f"`{path}` has no database, and its log does not have all the data",
+                else f"`{path}` has no database, and its WAL does not contain all of the data",
                 where=str(path),
                 why=mismatch,
                 next_step=(advice(NEXT_STEP_IF_FOREIGN) if foreign else "")
                 if file is not None
-                else "restore the newest undamaged snapshot into a new directory; `backstay snapshot verify BACKUP` shows whether "
-                "a snapshot is damaged",
+                else "restore the latest intact snapshot into a new directory; use `backstay snapshot verify BACKUP` "
+                "to check a snapshot",
             )
         if file is None:
             found.append(
                 DATABASE_MISSING.at(
                     "member/snap/db",
-                    f"the file does not exist or is empty; its data was rebuilt from the log up to entry {log.last_index}",
+                    f"the file is missing or empty; its data was rebuilt from the WAL up to entry {log.last_index}",
                 )
             )
         for segment in (file, *segments):
@@ -100,12 +100,12 @@ def open_directory(
 
 def _without_wal(path: Path, database: Path, wal_directory: Path) -> errors.BackstayError:
     return errors.DirectoryInconsistent(
-        f"`{path}` has a database, but not its write-ahead log (WAL)",
+        f"`{path}` contains a database but no write-ahead log (WAL)",
         where=str(path),
-        why=f"`{wal_directory}` contains no WAL files, and the database alone may be missing the newest writes",
+        why=f"`{wal_directory}` contains no WAL files, and the database alone may be missing the latest writes",
         next_step=advice(
-            "if etcd was started with --wal-dir, specify that directory with --source-wal-dir. Otherwise use `{}` as the source "
-            "instead of the directory; a restore then needs --skip-hash-check",
+            "if etcd was started with --wal-dir, specify that directory with --source-wal-dir. Otherwise, use `{}` "
+            "as the source instead of the directory; restoring it requires --skip-hash-check",
             database,
         ),
     )
@@ -120,7 +120,7 @@ def member_directory(path: Path) -> Path:
     """The directory `member` of the data directory `path`. Raises `SourceUnknown` and the errors of `source_error`."""
     member = _member_of(path)
     if member is None:
-        raise errors.SourceUnknown(f"`{path}` is not etcd's data directory", where=str(path))
+        raise errors.SourceUnknown(f"`{path}` is not an etcd data directory", where=str(path))
     return member
 
 
@@ -199,23 +199,24 @@ def _consistent_index(store: OpenedStore) -> int:
 def _mismatch(log: Log, consistent_index: int, *, has_database: bool) -> str | None:
     """Why the log does not continue the database; None if the log continues the database."""
     if log.last_index < consistent_index:
-        return f"the database includes entry {consistent_index}, but the log ends at entry {log.last_index}"
+        return f"the database includes entry {consistent_index}, but the WAL ends at entry {log.last_index}"
     if log.entries and log.entries[0].index != consistent_index + 1:
         if not has_database:
-            return f"`member/snap/db` does not exist, and the log begins only with entry {log.entries[0].index}"
-        return f"the database ends at entry {consistent_index}, but the log continues with entry {log.entries[0].index}"
+            return f"`member/snap/db` does not exist, and the WAL does not start until entry {log.entries[0].index}"
+        return f"the database ends at entry {consistent_index}, but the next entry in the WAL is {log.entries[0].index}"
     if not has_database and not log.entries:
-        return "`member/snap/db` does not exist, and the log has no entries"
+        return "`member/snap/db` does not exist, and the WAL has no entries"
     if (
         not has_database
         and (received := max((snapshot.index for snapshot in log.snapshots), default=0)) > log.last_index
     ):
-        return (
-            f"the entries from {log.last_index + 1} to {received} were only in `member/snap/db`, which does not exist"
-        )
+        return f"entries {log.last_index + 1} to {received} were stored only in `member/snap/db`, which does not exist"
     founding = len(list(takewhile(lambda entry: entry.kind is not EntryType.NORMAL, log.entries)))
     if not has_database and wal.follows_a_restore(founding, log.snapshots):
-        return "a restore created this directory, and the restored keys were only in `member/snap/db`, which does not exist"
+        return (
+            "this directory was created by a restore, and the restored keys were stored only in `member/snap/db`, "
+            "which does not exist"
+        )
     return None
 
 
@@ -229,7 +230,7 @@ def _apply(state: StoreState, log: Log, found: list[Finding], *, adopt_log: bool
                 found.append(
                     LOG_BEYOND_COMMIT.at(
                         "log",
-                        f"writes at the end of the log that were left out: {left_out}; `--adopt-log` includes them",
+                        f"writes skipped at the end of the WAL: {left_out}; use `--adopt-log` to include them",
                     )
                 )
             break
@@ -241,7 +242,7 @@ def _apply(state: StoreState, log: Log, found: list[Finding], *, adopt_log: bool
         if applied.refused is request_errors.UNKNOWN_REQUEST:
             found.append(
                 LOG_ENTRY_UNUSABLE.at(
-                    f"entry {entry.index}", "this release of backstay does not support the request in this entry"
+                    f"entry {entry.index}", "this version of backstay does not support the request in this entry"
                 )
             )
             break
@@ -261,7 +262,7 @@ def lost_passwords(state: StoreState) -> list[Finding]:
     """A finding for each user whose password was set by an applied entry of etcd 3.4."""
     users = state.access.users
     return [
-        PASSWORD_LOST.at(f"user {name}", "cannot log in, because the log has the new password without its hash")
+        PASSWORD_LOST.at(f"user {name}", "cannot log in because the WAL contains the new password but not its hash")
         for name in dict.fromkeys(state.access.unhashed)
         if name in users and not users[name].password
     ]

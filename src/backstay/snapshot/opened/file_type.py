@@ -52,18 +52,18 @@ _INCREMENT = re.compile(r"Incr-\d+-\d+-\d+")
 _OTHERS: tuple[tuple[re.Pattern[bytes], str, str], ...] = tuple(
     (re.compile(pattern, re.DOTALL), what, step)
     for pattern, what, step in (
-        (rb"7z\xbc\xaf\x27\x1c", "a 7-Zip archive", "unpack it with `7z x {}`, and specify the unpacked file"),
-        (rb"Rar!\x1a\x07", "a RAR archive", "unpack it with `unrar x {}`, and specify the unpacked file"),
-        (rb"\x04\x22\x4d\x18", "compressed with lz4", "unpack it with `lz4 -d {}`, and specify the unpacked file"),
-        (rb"\x89LZO\x00", "compressed with lzop", "unpack it with `lzop -d {}`, and specify the unpacked file"),
-        (rb"LZIP", "compressed with lzip", "unpack it with `lzip -d {}`, and specify the unpacked file"),
-        (rb"\x1f\x9d", "compressed with compress", "unpack it with `uncompress {}`, and specify the unpacked file"),
-        (rb"\xff\x06\x00\x00sNaPpY", "compressed with snappy", "unpack it, and specify the unpacked file"),
-        (rb"Salted__", "encrypted with openssl", "decrypt it with `openssl enc -d`, and specify the decrypted file"),
+        (rb"7z\xbc\xaf\x27\x1c", "a 7-Zip archive", "extract it with `7z x {}` and specify the extracted file"),
+        (rb"Rar!\x1a\x07", "a RAR archive", "extract it with `unrar x {}` and specify the extracted file"),
+        (rb"\x04\x22\x4d\x18", "compressed with lz4", "decompress it with `lz4 -d {}` and specify the decompressed file"),
+        (rb"\x89LZO\x00", "compressed with lzop", "decompress it with `lzop -d {}` and specify the decompressed file"),
+        (rb"LZIP", "compressed with lzip", "decompress it with `lzip -d {}` and specify the decompressed file"),
+        (rb"\x1f\x9d", "compressed with Unix compress", "decompress it with `uncompress {}` and specify the decompressed file"),
+        (rb"\xff\x06\x00\x00sNaPpY", "compressed with snappy", "decompress it and specify the decompressed file"),
+        (rb"Salted__", "encrypted with openssl", "decrypt it with `openssl enc -d` and specify the decrypted file"),
         (rb"\$ANSIBLE_VAULT;", "encrypted with ansible-vault", "decrypt it with `ansible-vault decrypt`"),
         (
-            rb"SQLite format 3\x00", "an SQLite database, which k3s uses if it runs without etcd",
-            "follow the instructions of k3s: stop k3s, and restore `server/db/state.db` and the token",
+            rb"SQLite format 3\x00", "an SQLite database, which k3s uses when it runs without etcd",
+            "follow the k3s documentation: stop k3s, then restore `server/db/state.db` and the token",
         ),
         (rb"-----BEGIN [A-Z ]*(CERTIFICATE|KEY)", "a certificate or a key", ""),
         (rb"\s*<(!DOCTYPE|html|\?xml|Error)", "a web page or an error message from a server",
@@ -109,14 +109,14 @@ def is_unfinished(name: str) -> bool:
 def other_copy(name: str) -> str:
     """The next step for a damaged file. Another copy does not help if the file was never finished."""
     if is_unfinished(name):
-        return "use the newest complete backup: the program that wrote this one was interrupted"
+        return "use the latest complete backup, because the process that wrote this one was interrupted"
     return "use another copy of the file"
 
 
 def last_resort(path: Word) -> str:
     """The next step for a damaged store if there is no other copy or backup."""
     command = suggest(OWN, "backstay snapshot salvage {} --to NEW", path)
-    return f"if you have no good backup, save the readable part of the file with `{command}`"
+    return f"if you have no intact backup, salvage the readable part of the file with `{command}`"
 
 
 def is_increment(name: str) -> bool:
@@ -129,13 +129,13 @@ def described(head: bytes, path: Path) -> tuple[str, str]:
     name = path.name
     if is_increment(name):
         return (
-            "an incremental backup of etcd-backup-restore, which contains only the events since a full snapshot",
-            "specify the newest `Full-...` file before it; only etcd-backup-restore can apply incremental backups",
+            "an incremental backup from etcd-backup-restore, which contains only the events since a full snapshot",
+            "specify the most recent `Full-...` file that precedes it; only etcd-backup-restore can apply incremental backups",
         )
     if name.lower().endswith(".lzw"):
         return (
             "compressed with LZW, which backstay does not support",
-            "unpack it with the tool that wrote it, and specify the unpacked file",
+            "decompress it with the tool that created it and specify the decompressed file",
         )
     for pattern, what, step in _OTHERS:
         if pattern.match(head):

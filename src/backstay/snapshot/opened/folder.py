@@ -68,9 +68,9 @@ def snapshot_of(folder: Path) -> Path:
     """The only snapshot in `folder`. Raises `SourceUnknown`, which names the content of the folder, and `OSError`."""
     if is_repository(folder):
         raise errors.SourceUnknown(
-            f"`{folder}` is a repository of backups",
+            f"`{folder}` is a backup repository",
             where=str(folder),
-            next_step=f"write one of its backups to a file: `{suggest(OWN, 'backstay restore {} --to FILE', folder)}`",
+            next_step=f"restore one of its backups to a file: `{suggest(OWN, 'backstay restore {} --to FILE', folder)}`",
         )
     folders, found = [], []
     for path in sorted(folder.iterdir()):
@@ -84,12 +84,12 @@ def snapshot_of(folder: Path) -> Path:
                 found.append(path)
     if len(found) == 1:
         return found[0]
-    what, step = f"`{folder}` is not etcd's data directory", ""
+    what, step = f"`{folder}` is not an etcd data directory", ""
     if found:
         why = f"the directory contains {len(found)} snapshots"
         step = f"specify one of the snapshots, such as `{found[-1]}`"
     else:
-        why = "the directory contains no snapshot"
+        why = "the directory does not contain a snapshot"
         if folders:
             why += f"; it has these subdirectories: {', '.join(child.name for child in folders[-_MOST_NAMED:])}"
             step = f"specify a subdirectory, such as `{folders[-1]}`, or a snapshot in it"

@@ -122,7 +122,9 @@ class MappedFile:
         self._is_checked = True
 
     def _changed(self) -> errors.BackstayError:
-        return errors.SourceChanged(f"`{shown(self.path)}` was changed while it was read", where=shown(self.path))
+        return errors.SourceChanged(
+            f"`{shown(self.path)}` was modified while it was being read", where=shown(self.path)
+        )
 
     def close(self) -> None:
         """Unmap the file and release its lock. First calls `require_unchanged`, unless the caller has already called it."""
@@ -187,9 +189,7 @@ def _open_for_reading(path: Path) -> int:
     os.close(descriptor)
     kind = "a directory" if stat.S_ISDIR(mode) else "not a regular file"
     # A pipe cannot be used, because the file is not read from beginning to end.
-    step = (
-        "write the data to a file first, and specify the file, which may be compressed" if stat.S_ISFIFO(mode) else ""
-    )
+    step = "save the data to a file first and specify that file; it can be compressed" if stat.S_ISFIFO(mode) else ""
     raise errors.SourceUnknown(f"`{path}` is {kind}", where=str(path), next_step=step)
 
 
@@ -211,7 +211,7 @@ def source_error(problem: OSError, path: Path) -> errors.BackstayError:
     where, step = str(problem.filename or shown(path)), step_for(problem.errno)
     if problem.errno in (errno.ENOENT, errno.ENOTDIR):
         if _ADDRESS.match(str(path)):
-            step = "download the file first, and specify the downloaded file"
+            step = "download the file first and specify the local copy"
         return errors.SourceNotFound(f"`{path}` does not exist", where=where, next_step=step)
     if problem.errno in (errno.EACCES, errno.EPERM):
         return errors.SourceUnreadable(f"cannot read `{shown(path)}`", where=where, why=why, next_step=step)

@@ -37,7 +37,7 @@ def open_store(
     if not file_status.is_dir(path):
         if adopt_log and lacks_its_log(path):
             raise errors.Usage(
-                f"--adopt-log needs the write-ahead log, but `{path}` is only the database",
+                f"--adopt-log requires the WAL, but `{path}` is only the database file",
                 where="--adopt-log",
                 next_step=f"specify the data directory: {path.absolute().parents[2]}",
             )
@@ -89,7 +89,7 @@ def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking |
             raise errors.FormatInvalid(
                 f"`{shown(path)}` is empty",
                 where=shown(path),
-                next_step="the backup failed, or the disk was full: use the previous backup, or another copy",
+                next_step="the backup failed or the disk was full: use the previous backup or another copy",
             )
         try:
             store = OpenedStore(path, open_database(file.buffer), [file], place=Path(f"/dev/fd/{file.descriptor}"))

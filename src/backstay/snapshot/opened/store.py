@@ -221,7 +221,7 @@ class OpenedStore(Closing):
     def describe(self) -> str:
         """One line for messages, with the kind, the path and the size."""
         if file_status.is_dir(self.path):
-            tail = f"; records only in its log: {self.tail.record_count}" if self.tail is not None else ""
+            tail = f"; records only in the WAL: {self.tail.record_count}" if self.tail is not None else ""
             return f"data directory {self.path} (database {size_text(self.file_size)}{tail})"
         kind = "snapshot" if self.trailer is not None else "database file"
         return f"{kind} {shown(self.path)} ({size_text(self.file_size)})"

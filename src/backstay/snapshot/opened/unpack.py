@@ -82,9 +82,9 @@ def unpacked(source: BinaryIO, path: Path, unpacking: Unpacking) -> Iterator[Bin
             name = name.rpartition(".")[0] or name
         if packing(_peek(current), name):
             raise errors.BackupUnpackable(
-                f"the file is compressed or encrypted more than {MOST_LAYERS} times",
+                f"the file has more than {MOST_LAYERS} layers of compression or encryption",
                 where=shown(path),
-                next_step="unpack the file with the tools that packed it, and specify the unpacked file",
+                next_step="unpack the file with the tools that created it and specify the unpacked file",
             )
         yield current
 
@@ -134,11 +134,11 @@ class _Room:
             raise errors.BackupUnpackable(
                 f"the unpacked file would be larger than {size_text(self._unpacking.largest_bytes)}",
                 where=shown(self._path),
-                next_step="if the snapshot is really so large, unpack it yourself, and specify the unpacked file",
+                next_step="if the snapshot really is that large, unpack it manually and specify the unpacked file",
             )
 
 
-_ELSEWHERE = "set TMPDIR to a directory with enough room for the unpacked file"
+_ELSEWHERE = "set TMPDIR to a directory with enough free space for the unpacked file"
 
 
 class _Bounded:

@@ -52,7 +52,7 @@ class _IndexReader:
         assert self._left is not None
         self._left -= size
         if self._left < 0:
-            raise _IndexTooLargeError(f"its list of files is larger than {LARGEST_INDEX >> 20} MiB")
+            raise _IndexTooLargeError(f"its file index is larger than {LARGEST_INDEX >> 20} MiB")
 
     def end_index(self) -> None:
         self._left = None
@@ -86,15 +86,15 @@ def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
             continue
         if member.flag_bits & _ENCRYPTED:
             raise errors.DecryptionFailed(
-                "the zip file has a password",
+                "the zip file is password-protected",
                 where=where,
-                next_step=f"unpack it with `7z x {where}`, which asks for the password, and specify the unpacked file",
+                next_step=f"extract it with `7z x {where}`, which prompts for the password, and specify the extracted file",
             )
         if member.compress_type == zipfile.ZIP_LZMA:  # Python's zipfile cannot limit the memory that this needs
             raise errors.FormatInvalid(
-                "backstay cannot read a zip file that is compressed with LZMA",
+                "LZMA-compressed zip files are not supported",
                 where=where,
-                next_step=f"unpack it with `7z x {where}`, and specify the unpacked file",
+                next_step=f"extract it with `7z x {where}` and specify the extracted file",
             )
         yield _Entry(member.filename, partial(archive.open, member))
 
@@ -121,9 +121,9 @@ def _chosen(entries: Iterator[_Entry], where: str) -> Iterator[bytes]:
     packed = [entry for entry, head in zip(every, heads, strict=True) if packing(head, entry.name)]
     if any(database.name.endswith(DATABASE) for database in databases) and any(LOG in entry.name for entry in every):
         raise errors.NoSnapshot(
-            "the archive contains a data directory, whose newest writes may be only in its log",
+            "the archive contains a data directory, whose latest writes may exist only in its WAL",
             where=where,
-            next_step="unpack the archive, and specify the directory that contains `member`",
+            next_step="extract the archive and specify the directory that contains `member`",
         )
     found = databases or packed or (every if len(every) == 1 else [])
     if len(found) != 1:
@@ -144,10 +144,10 @@ def _unclear(found: Sequence[_Entry], every: Sequence[_Entry], where: str) -> er
             f"the archive contains {len(found)} snapshots",
             where=where,
             why=_named(found),
-            next_step="unpack the archive, and specify one of the snapshots",
+            next_step="extract the archive and specify one of the snapshots",
         )
     return errors.NoSnapshot(
-        "the archive contains no snapshot", where=where, why=_named(every) if every else "the archive is empty"
+        "the archive does not contain a snapshot", where=where, why=_named(every) if every else "the archive is empty"
     )
 
 

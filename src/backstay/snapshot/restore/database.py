@@ -144,7 +144,7 @@ def _prove(
                 )
             if faults:
                 raise errors.RestoreUnproven(
-                    "the new database on the disk differs from what backstay wrote",
+                    "the new database on disk differs from what backstay wrote",
                     where=str(path),
                     why="\n".join(faults[:5]),
                 )
@@ -152,7 +152,7 @@ def _prove(
             assert answer is not None  # `hash_kv` is None only if there are findings
     except FormatError as problem:
         raise errors.RestoreUnproven(
-            "the new database was written, but cannot be read back", where=str(path), why=str(problem)
+            "the new database was written but cannot be read back", where=str(path), why=str(problem)
         ) from problem
     progress.advance(size)
     return RestoreResult(
@@ -178,8 +178,8 @@ def copy_database(disk: Disk, source: Path, path: Path, progress: Progress) -> N
             while chunk := original.read(_COPY_BYTES):
                 if written[position : position + len(chunk)] != chunk:
                     raise errors.RestoreUnproven(
-                        "backstay copied the restored database into the directory of another member, but the copy has different "
-                        "bytes",
+                        "the restored database was copied to another member's directory, but the copy does not match "
+                        "the original",
                         where=str(path),
                     )
                 position += len(chunk)

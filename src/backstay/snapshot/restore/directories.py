@@ -28,8 +28,8 @@ from backstay.snapshot.restore.wal import LOG_NAME
 
 DIRECTORY_MODE = 0o700
 _BESIDE = (
-    "restore to a new directory beside it, and do not move the data of an etcd that may run: on a control plane, "
-    "`sudo backstay recover --from FILE` stops etcd first, and keeps the old data"
+    "restore to a new directory instead, and do not move the data while etcd may be running. On a control-plane "
+    "host, `sudo backstay recover --from FILE` stops etcd first and keeps the old data"
 )
 _OF_FILE_SYSTEMS = {"lost+found"}
 
@@ -68,7 +68,7 @@ def _refuse_log_among_data(directory: Path, log_directory: Path) -> None:
         raise errors.TargetExists(
             f'--wal-dir "{log_directory}" would also contain the new database',
             where=str(log_directory),
-            why="etcd needs a separate directory for its write-ahead log",
+            why="etcd requires a separate directory for its write-ahead log",
             next_step="set --wal-dir to a separate directory, or omit it",
         )
 

@@ -65,7 +65,7 @@ def describe_leases(groups: Sequence[LeaseGroup]) -> str:
 def describe_dropped(groups: Sequence[LeaseGroup], dropped_ttl: int) -> list[str]:
     """A line about the leases with at most this TTL; none if no lease is dropped."""
     dropped = [group for group in groups if group.ttl <= dropped_ttl]
-    return [f"dropped, as if they had expired: {describe_leases(dropped)}"] if dropped_ttl else []
+    return [f"dropped as if expired: {describe_leases(dropped)}"] if dropped_ttl else []
 
 
 def list_keys(keys: Iterable[str], count: int) -> str:

@@ -98,9 +98,9 @@ def new_cluster(initial_cluster: str = f"{DEFAULT_NAME}={DEFAULT_PEER_URLS}", to
     identifiers = [member.id for member in members]
     if 0 in identifiers or len(set(identifiers)) < len(identifiers):
         raise errors.MembershipInvalid(
-            "two members would have the same id, or one would have the id 0",
+            "two members would have the same ID, or one would have ID 0",
             where="--initial-cluster",
-            next_step="specify a different --initial-cluster-token, from which the ids are computed",
+            next_step="specify a different --initial-cluster-token, which is used to compute the IDs",
         )
     return NewCluster(tuple(members), token)
 
@@ -125,9 +125,9 @@ def check_names_for_directories(members: Sequence[Member]) -> None:
     for member in members:
         if not _NAME_IN_A_PATH.fullmatch(member.name) or member.name in (".", ".."):
             raise errors.MembershipInvalid(
-                f"the member name {_quoted(member.name)} cannot be the name of a directory",
+                f"the member name {_quoted(member.name)} is not a valid directory name",
                 where="--initial-cluster",
-                next_step="restore this member alone with --name and --data-dir",
+                next_step="restore this member separately with --name and --data-dir",
             )
 
 
@@ -153,13 +153,13 @@ def _refuse_duplicates(urls_by_name: dict[str, list[str]]) -> None:
         raise errors.MembershipInvalid(
             f"initial cluster {listed} has duplicate url",
             where="--initial-cluster",
-            next_step="give each member its own URL in --initial-cluster",
+            next_step="give each member a unique URL in --initial-cluster",
         )
 
 
 def _refused(what: str, url: str) -> errors.BackstayError:
     return errors.MembershipInvalid(
-        what, where=url, next_step="write each peer URL as https://HOST:PORT or http://HOST:PORT"
+        what, where=url, next_step="specify each peer URL as https://HOST:PORT or http://HOST:PORT"
     )
 
 

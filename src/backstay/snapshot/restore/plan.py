@@ -126,8 +126,8 @@ def make_plan(
     after = Revision(facts.revision + bump + _deletions(facts, changes))
     if after > mvcc.MAX_REVISION - (ROOM_TO_WRITE if bump else 0):
         raise errors.Usage(
-            f"revision {facts.revision} cannot be raised by {bump}",
-            why=f"the highest possible revision is {mvcc.MAX_REVISION}, and every write needs a new one",
+            f"revision {facts.revision} cannot be bumped by {bump}",
+            why=f"the maximum revision is {mvcc.MAX_REVISION}, and every write requires a new revision",
             next_step="specify a lower --bump-revision, or --keep-revision",
         )
     compacted = compact_revision_without_gaps(facts.compact_revision, facts.last_version_gap)
@@ -201,21 +201,21 @@ def _wal_directory(target: Target) -> Path:
 
 def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: int) -> list[str]:
     names = ", ".join(sorted(member.name for member in cluster.members))
-    done = [f"a new cluster, with these members: {names} (in the backup: {', '.join(facts.member_names) or 'none'})"]
+    done = [f"a new cluster with these members: {names} (in the backup: {', '.join(facts.member_names) or 'none'})"]
     if cluster.removed:
         done.append(
-            f"the old members cannot join the new cluster, which lists {counted(len(cluster.removed), 'member id')} as removed"
+            f"the old members cannot join the new cluster, which lists {counted(len(cluster.removed), 'member ID')} as removed"
         )
     if bump:
         why = ""
         if changes.bump is None:
-            why = ", so that Kubernetes lists all objects again (--keep-revision keeps the old numbers)"
-        done.append(f"the revision was raised by {bump:,}{why}")
+            why = " so that Kubernetes relists all objects (use --keep-revision to keep the original revision)"
+        done.append(f"the revision was bumped by {bump:,}{why}")
     if changes.leases is LeaseTreatment.DROP and (facts.lease_count or facts.attached_lease_count):
         done.append(f"{counted(facts.lease_count, 'lease')} dropped; the attached keys remain and never expire")
     if changes.leases is LeaseTreatment.DROP_KEYS and (facts.lease_count or facts.attached_lease_count):
         done.append(
-            f"{counted(facts.lease_count, 'lease')} ended: all keys that are attached to a lease are deleted at revision "
+            f"{counted(facts.lease_count, 'lease')} revoked: all keys attached to a lease are deleted at revision "
             f"{facts.revision + 1}"
         )
     if changes.leases is LeaseTreatment.REFRESH and facts.lease_count:
@@ -223,19 +223,19 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
     done += describe_dropped(facts.lease_groups, changes.dropped_ttl)
     if _recreated(facts, changes):
         done.append(
-            f"{counted(len(facts.missing_leases), 'lease')} missing in the source: created again with a TTL of "
-            f"{MISSING_LEASE_SECONDS} seconds, because the attached keys would never expire otherwise"
+            f"{counted(len(facts.missing_leases), 'lease')} missing from the source: recreated with a TTL of "
+            f"{MISSING_LEASE_SECONDS} seconds, because the attached keys would otherwise never expire"
         )
     if changes.clear_alarms and facts.alarms:
         done.append(f"alarms cleared: {', '.join(facts.alarms)}")
     versions = [text for text in (facts.cluster_version, facts.storage_version) if text]
     if versions:
         done.append(
-            f"the etcd version in the database ({', '.join(dict.fromkeys(versions))}) was removed, "
-            "so that every etcd from 3.4 on can start"
+            f"the etcd version recorded in the database ({', '.join(dict.fromkeys(versions))}) was removed so that "
+            "etcd 3.4 or any later version can start on it"
         )
     if facts.has_downgrade:
-        done.append("the downgrade that was in progress is cancelled")
+        done.append("the downgrade that was in progress was cancelled")
     return done
 
 
@@ -253,30 +253,34 @@ def _notices(
     if facts.encrypted_with:
         notices.append(encryption_notice(facts.encrypted_with))
     if facts.auth_enabled:
-        notices.append("authentication is on: you need the password of root that was valid when the snapshot was made")
+        notices.append(
+            "authentication is enabled: you need the root password that was valid when the snapshot was taken"
+        )
     if facts.alarms and not changes.clear_alarms:
         notices.append(
-            f"alarms are kept ({', '.join(facts.alarms)}): writes are refused until `backstay ctl alarm disarm`; "
-            "--clear-alarms restores without them"
+            f"alarms are kept ({', '.join(facts.alarms)}), so writes will be rejected until you run `backstay ctl "
+            "alarm disarm`; use --clear-alarms to restore without them"
         )
     if facts.lease_count and changes.leases in _WITH_LEASES and not changes.dropped_ttl:
         leases, option = (
             counted(facts.lease_count, "lease"),
-            " (--lease drop keeps them forever)" if offers_options else "",
+            " (use --lease drop to keep them permanently)" if offers_options else "",
         )
-        ending = f"when it ends, the attached keys are deleted{option}"
-        notices.append(Routine(f"the TTL of {leases} runs again as soon as etcd starts; {ending}"))
+        ending = f"when it expires, the attached keys are deleted{option}"
+        notices.append(Routine(f"the TTL of {leases} starts counting down again as soon as etcd starts; {ending}"))
     with_keys = [group for group in facts.lease_groups if group.key_count]
     if with_keys and offers_options and changes.leases is not LeaseTreatment.DROP_KEYS:
         notices.append(
-            f"a lock or a leader key returns to its owner at the time of the source, even if another has taken it since: the "
-            f"source has {describe_leases(with_keys)}. --lease drop-keys deletes these keys"
+            "locks and leader keys revert to the owners that held them in the source, even if another client has "
+            f"acquired them since: the source contains {describe_leases(with_keys)}. Use --lease drop-keys to delete "
+            "these keys"
         )
     if facts.trailer is Trailer.NOT_COMPARED:
-        notices.append("the SHA-256 of the snapshot was not compared (--skip-hash-check)")
+        notices.append("the snapshot's SHA-256 checksum was not verified (--skip-hash-check)")
     elif facts.trailer is Trailer.MISSING and not facts.is_directory:
         notices.append(
-            "the file has no SHA-256, so it may be a copy of `member/snap/db`: writes that were only in etcd's log are not restored"
+            "the file has no SHA-256 checksum, so it may be a copy of `member/snap/db`; writes that were only in the "
+            "WAL are not restored"
         )
     if not bump:
         notices.append(_revision_notice(facts, offers_options=offers_options))
@@ -291,20 +295,20 @@ def _notices(
 def _revision_notice(facts: SourceFacts, *, offers_options: bool) -> str:
     """The warning for a restore without a bump. A watch that waits for a revision that is lost gets no error, and no events."""
     if facts.kubernetes_prefix:
-        advice = "stop all API servers before you start etcd, and then restart everything that watches objects"
+        advice = "stop all API servers before you start etcd, then restart all components that watch objects"
     else:
-        advice = "clients that have seen a later one miss changes until you restart them"
+        advice = "clients that have seen a later revision will miss changes until you restart them"
     if offers_options:
-        advice += f". {fragment('--bump-revision {}', DEFAULT_BUMP)} makes clients read everything again"
-        advice += " (`snapshot restore` also needs --mark-compacted)"
-    return f"the revision is kept: {advice}"
+        advice += f". Use {fragment('--bump-revision {}', DEFAULT_BUMP)} to force clients to resync"
+        advice += " (`snapshot restore` also requires --mark-compacted)"
+    return f"the revision is not bumped: {advice}"
 
 
 def encryption_notice(keys: Sequence[str]) -> str:
     """What users must know about restored data whose values `backstay serve` has encrypted with `keys`."""
     return (
-        f"the values are encrypted with {'the key' if len(keys) == 1 else 'the keys'} {', '.join(keys)}: clients can read them "
-        "only from `backstay serve --encryption-config FILE`; a real etcd would return ciphertext"
+        f"the values are encrypted with {'the key' if len(keys) == 1 else 'the keys'} {', '.join(keys)}: clients can "
+        "read them only through `backstay serve --encryption-config FILE`; etcd itself would return ciphertext"
     )
 
 
@@ -312,7 +316,7 @@ def _steps(facts: SourceFacts, targets: tuple[Target, ...]) -> list[str]:
     directories = ", ".join(str(target.directory) for target in targets)
     return [
         f"read {facts.description} and verify it",
-        f"write a new database from its records (at most {size_text(facts.file_size)} each) for {directories}",
-        "read the new database back and compare it with what was read",
+        f"build a new database from its records (at most {size_text(facts.file_size)} each) for {directories}",
+        "read the new database back and compare it with the source",
         f"rename the new {'directories to their final names' if len(targets) > 1 else 'directory to its final name'}",
     ]

@@ -100,7 +100,7 @@ def _missing_trailer(path: Path, missing_bytes: int) -> errors.BackstayError:
         return errors.TrailerMissing(
             what,
             where=shown(path),
-            why=f"{missing_bytes} bytes are missing at the end: the file is incomplete",
+            why=f"the file is truncated: {missing_bytes} bytes are missing",
             next_step="copy the file again, or use another backup",
         )
     directory = data_directory_of(path)
@@ -109,9 +109,10 @@ def _missing_trailer(path: Path, missing_bytes: int) -> errors.BackstayError:
     return errors.TrailerMissing(
         what,
         where=shown(path),
-        why=f"this is the database inside the data directory `{directory}`; the newest writes may be only in the log there",
-        next_step=f"restore the whole directory: specify `{directory}` instead; or add --skip-hash-check to restore the database "
-        "without its log",
+        why=f"this is the database file in data directory `{directory}`; the latest writes may exist only in that "
+        "directory's WAL",
+        next_step=f"specify `{directory}` to restore the entire directory, or add --skip-hash-check to restore the "
+        "database without its WAL",
     )
 
 
@@ -250,10 +251,10 @@ def _refuse_damaged(path: Path, found: Iterable[Finding]) -> None:
     listed = "\n".join(str(finding) for finding in damage[:_MAX_LISTED])
     more = f"\nand {len(damage) - _MAX_LISTED} more" if len(damage) > _MAX_LISTED else ""
     raise errors.SnapshotInvalid(
-        "the source is damaged, so it was not restored",
+        "the source is corrupt, so it was not restored",
         where=shown(path),
         why=listed + more,
-        next_step=f"`{suggest(OWN, 'backstay snapshot verify {}', path)}` lists all damage; "
+        next_step=f"`{suggest(OWN, 'backstay snapshot verify {}', path)}` lists all errors; "
         + (other_copy(path.name) if is_unfinished(path.name) else damage[0].remedy)
         + f"; {last_resort(path)}",
     )

@@ -29,7 +29,7 @@ def all_targets(cluster: NewCluster, parent: Path) -> tuple[Target, ...]:
     members.check_names_for_directories(cluster.members)
     if not cluster.members:
         raise errors.MembershipInvalid(
-            "--initial-cluster has no member",
+            "--initial-cluster does not list any members",
             where="--initial-cluster",
             next_step="list all members: --initial-cluster NAME=URL,NAME=URL",
         )

@@ -47,6 +47,4 @@ def new_log(member: Member, cluster: NewCluster) -> bytes:
 def _prove_log(written: bytes, wanted: bytes, path: Path) -> None:
     log = read_log([Segment(LOG_NAME, written)])
     if written != wanted or log.findings or log.torn:
-        raise errors.RestoreUnproven(
-            "the new write-ahead log on the disk differs from what backstay wrote", where=str(path)
-        )
+        raise errors.RestoreUnproven("the new WAL on disk differs from what backstay wrote", where=str(path))

@@ -98,7 +98,7 @@ def open_log(
             except OSError as problem:
                 raise source_error(problem, segment) from problem
             opened.callback(unmap, segments[-1].data)
-        progress.begin("reading the log", sum(len(segment.data) for segment in segments))
+        progress.begin("reading the WAL", sum(len(segment.data) for segment in segments))
         return MemberLog(path, member, Stretches(segments, progress.advance), database, files, opened.pop_all())
 
 

@@ -55,14 +55,14 @@ class _Doubt:
 
 def unproven(log: MemberLog, why: str, next_step: str = "") -> BackstayError:
     """The error `RollForwardUnproven`."""
-    what = f"the backup cannot be rolled forward with the log of `{log.path}`"
+    what = f"cannot roll the backup forward with the WAL in `{log.path}`"
     return errors.RollForwardUnproven(what, where=str(log.path), why=why, next_step=next_step)
 
 
 def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
     """Check the rules 1 to 3. Raises `RollForwardUnproven`, and `FormatError` if the backup is damaged."""
     if backup.item(schema.META, schema.SALVAGED) is not None:
-        raise unproven(log, "the backup was salvaged, so it may lack records on which later writes depend")
+        raise unproven(log, "the backup was salvaged, so it may be missing records that later writes depend on")
     index = consistent_index(backup.database)
     stretch = log.stretch_with(index)
     if stretch is None:
@@ -70,7 +70,7 @@ def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
     state = Replay(backup.database, stretch)
     if not index_lags(state) and state.term != stretch.term(index):
         raise unproven(
-            log, f"entry {index} has term {stretch.term(index)} in the log, but term {state.term} in the backup"
+            log, f"entry {index} has term {stretch.term(index)} in the WAL but term {state.term} in the backup"
         )
     doubts: list[_Doubt] = []
     for applied in applied_indexes(state):
@@ -115,7 +115,9 @@ def check_first_write(proof: Proof, log: MemberLog, start: int, value: bytes) ->
         isinstance(body, requests.LeaseGrant) and body.id == lease for body in earlier
     ):
         raise unproven(
-            log, f"a backup of etcd 3.4 does not show whether lease {lease:x} existed at the first write after it"
+            log,
+            f"an etcd 3.4 backup does not record whether lease {lease:x} existed at the time of the first write "
+            "after the backup",
         )
 
 
@@ -124,20 +126,20 @@ def check_member(state: StoreState, log: MemberLog) -> None:
     metadata, cluster = log.stretches.metadata, state.cluster
     if metadata is not None and cluster.members and metadata.node_id not in {*cluster.members, *cluster.removed}:
         raise unproven(
-            log, f"the log belongs to member {hex_id(metadata.node_id)}, which is not in the cluster of the backup"
+            log, f"the WAL belongs to member {hex_id(metadata.node_id)}, which is not a member of the backed-up cluster"
         )
 
 
 def _why_not_reached(log: MemberLog, index: int) -> str:
     stretches = list(log.stretches)
     if not stretches:
-        return "the log has no readable entries"
+        return "the WAL has no readable entries"
     if not index:
-        return "the backup does not name the last entry that it contains"
+        return "the backup does not record its last applied entry"
     if index < stretches[0].first_index:
-        return f"the backup ends at entry {index}, but the log begins only with entry {stretches[0].first_index}"
+        return f"the backup ends at entry {index}, but the WAL does not start until entry {stretches[0].first_index}"
     before = [stretch for stretch in stretches if stretch.last_index < index][-1]
-    why = f"the backup ends at entry {index}, but the log ends at entry {before.last_index}"
+    why = f"the backup ends at entry {index}, but the WAL ends at entry {before.last_index}"
     return f"{why}: {before.damage}" if before.damage else why
 
 
@@ -145,12 +147,12 @@ def _prove_at(
     backup: OpenedStore, log: MemberLog, state: Replay, stretch: Stretch, index: int, progress: Progress
 ) -> Proof | _Doubt:
     """Prove rule 3 for the case that the backup has the effects of the entries up to `index`."""
-    progress.begin("comparing the backup with the log", stretch.size(range(stretch.first_index, index + 1)))
+    progress.begin("comparing the backup with the WAL", stretch.size(range(stretch.first_index, index + 1)))
     is_restored = stretch.first_index == 1 and wal.follows_a_restore(stretch.founding_changes, log.stretches.snapshots)
     if stretch.first_index == 1 and not is_restored:
         replayed = Replay(empty_database(), stretch)
         if difference := _difference(backup, state, replayed, index, progress):
-            return _Doubt(f"the log has the whole history of its cluster, and {difference}", is_contradiction=True)
+            return _Doubt(f"the WAL contains its cluster's entire history, but {difference}", is_contradiction=True)
         if not replayed.unusable:
             if index_lags(state):
                 state.alarms, state.leases.granted = replayed.alarms, replayed.leases.granted
@@ -187,17 +189,20 @@ def _begins_with_recovery(log: MemberLog, stretch: Stretch, backup: OpenedStore,
 
 def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restored: bool, is_identified: bool) -> str:
     if overlap.contradiction:
-        return f"the log has another history than the backup: {overlap.contradiction}"
+        return f"the history in the WAL differs from the backup: {overlap.contradiction}"
     if overlap.unexplained or overlap.is_excused or overlap.missing > overlap.confirmed:
-        return "the log has writes from before the backup that the backup does not have"
+        return "the WAL contains writes that predate the backup but are missing from it"
     if is_identified:
         return ""
     if not overlap.confirmed:
-        return "the log has no write from before the backup, by which the two could be compared"
+        return "the WAL contains no writes that predate the backup, so the two cannot be compared"
     if is_restored and overlap.lowest_start <= EMPTY_STORE:
-        return "the log begins with a restore, but the backup may have nothing from before that restore"
+        return "the WAL starts with a restore, but the backup may not contain any data from before that restore"
     if not overlap.is_distinctive(_later(stretch, index)):
-        return "the log and the backup share only writes that repeat or are very short, which another cluster could have as well"
+        return (
+            "the only writes that the WAL and the backup have in common are repetitive or very short, so they could "
+            "also come from another cluster"
+        )
     return ""
 
 
@@ -211,17 +216,17 @@ def _difference(backup: OpenedStore, state: StoreState, replayed: Replay, index:
         elif (main := mvcc.decode_revision(element[0]).main) > state.compact_revision or (
             expected and expected[0] <= element[0]
         ):
-            return f"its revision {main} is not the one in the backup"
+            return f"its revision {main} does not match the backup"
     if replayed.unusable:
         return ""
     if expected is not None or replayed.revision != state.revision:
-        return f"it has revision {replayed.revision} at entry {index}, where the backup has revision {state.revision}"
+        return f"it is at revision {replayed.revision} at entry {index}, whereas the backup is at revision {state.revision}"
     if replayed.count(_ALL_KEYS) != state.count(_ALL_KEYS) or any(
         replayed.read(key) != state.read(key) for key in state.keys(_ALL_KEYS)
     ):
-        return f"it has other keys at entry {index} than the backup"
+        return f"its keys at entry {index} differ from the backup"
     if not index_lags(state) and _rules(replayed) != _rules(state):
-        return f"it has other leases, users or alarms at entry {index} than the backup"
+        return f"its leases, users or alarms at entry {index} differ from the backup"
     return ""
 
 

@@ -115,12 +115,14 @@ class Replay(StoreState):
         applied = None if depends_on_release(self, request) else apply_request(self, request)
         if applied is None or applied.refused is request_errors.INVALID_SORT:
             self.unusable = (
-                "some releases of etcd apply its request and others refuse it, and the log does not have the result"
+                "some etcd versions apply its request while others reject it, and the WAL does not record the result"
             )
         elif applied.refused in (request_errors.UNKNOWN_REQUEST, request_errors.UNKNOWN_ACTION):
-            self.unusable = "this release of backstay does not support its request"
+            self.unusable = "this version of backstay does not support its request"
         elif applied.refused is request_errors.COMPACTED and is_assumed and isinstance(request.body, requests.Txn):
-            self.unusable = "it reads an old revision, and the backup does not show whether etcd still had it"
+            self.unusable = (
+                "it reads an old revision, and the backup does not record whether etcd had compacted that revision"
+            )
         return applied.records if applied is not None else ()
 
     def read(self, key: bytes, at: Revision | None = None) -> KeyValue | None:

@@ -48,10 +48,10 @@ class RollForward:
     @property
     def summary(self) -> str:
         """One line for a plan or a report."""
-        added = f"{counted(self.writes, 'write')} from the log, up to revision {self.revision}"
-        added = added if self.writes else "no writes from the log"
+        added = f"{counted(self.writes, 'write')} from the WAL, up to revision {self.revision}"
+        added = added if self.writes else "no writes from the WAL"
         return (
-            f"{added}; the log was read to its end"
+            f"{added}; the WAL was read to the end"
             if self.is_complete
             else f"{added}; later writes may be missing: {self.why}"
         )

@@ -124,13 +124,13 @@ class _Roll:
                 self._progress.begin(f"comparing the backup with {witness.name}", None)
                 deque(witness.checked(self._backup.all_elements()), maxlen=0)
                 elements = witness.checked(elements)
-            self._progress.begin("applying the log", stretch.size(range(self._start + 1, last + 1)))
+            self._progress.begin("replaying the WAL", stretch.size(range(self._start + 1, last + 1)))
             yield from elements
             for witness in witnesses:
                 if newest := witness.finish(state.revision, state.consistent_index):
                     self._ahead = f"{witness.name} has revisions up to {newest}"
         except Disagreement as disagreement:
-            raise unproven(self._log, f"backup and log may not belong together: {disagreement}") from None
+            raise unproven(self._log, f"the backup and the WAL may not belong together: {disagreement}") from None
         if state.consistent_index == self._log.stretches.highest_index:
             check_member(state, self._log)
         self._log.require_unchanged()
@@ -165,7 +165,7 @@ class _Roll:
                 built = self._build_compacted(snapshot, where if is_scratch else where.parent)
             else:
                 built = build_in_any_order(self._buckets(), page_size=page_size, sink=snapshot.add)
-            self._progress.begin("reading the new file back", None)
+            self._progress.begin("verifying the new file", None)
             snapshot.finish(built, where, is_scratch=is_scratch)
         return self.report()
 
@@ -215,17 +215,17 @@ class _Roll:
     def _ending(self) -> tuple[Ending, str]:
         stretch, highest, following = self._stretch, self._log.highest_index, self._state.consistent_index + 1
         if self._state.unusable:
-            return Ending.UNUSABLE, f"entry {following} of {highest} was not applied, because {self._state.unusable}"
+            return Ending.UNUSABLE, f"entry {following} of {highest} was not applied because {self._state.unusable}"
         if stretch.damage:
-            return Ending.DAMAGED, f"the log cannot be used after entry {following - 1}: {stretch.damage}"
+            return Ending.DAMAGED, f"the WAL is unusable after entry {following - 1}: {stretch.damage}"
         # Every new leader begins with an empty entry, which is not a write.
         if rest := sum(bool(stretch.entry(index).data) for index in range(following, stretch.last_index + 1)):
             what = counted(rest, "entry", "entries")
             return (
                 Ending.UNCOMMITTED,
-                f"this member does not know whether the cluster accepted the last {what} (see --adopt-log)",
+                f"this member has no record of whether the cluster committed the last {what} (see --adopt-log)",
             )
         if highest > stretch.last_index or self._ahead:
-            evidence = self._ahead or f"the member had entries up to {highest}"
-            return Ending.ENDS_EARLY, f"the log ends at entry {stretch.last_index}, but {evidence}"
+            evidence = self._ahead or f"the member had reached entry {highest}"
+            return Ending.ENDS_EARLY, f"the WAL ends at entry {stretch.last_index}, but {evidence}"
         return Ending.TORN if self._log.stretches.is_torn else Ending.END, ""

@@ -26,7 +26,7 @@ class RolledSource:
 
     def described(self, facts: SourceFacts) -> SourceFacts:
         """The `facts` about `store`, with the name and the SHA-256 of the backup instead of those of a temporary file."""
-        description = f"{self.backup.description} with the log of {self.directory}"
+        description = f"{self.backup.description} plus the WAL in {self.directory}"
         # As in a data directory, the log has the writes that a bare `db` lacks.
         return replace(facts, description=description, trailer=self.backup.trailer, is_directory=True)
 
@@ -41,9 +41,9 @@ def open_rolled_source(
     """
     if file_status.is_dir(path) and is_data_directory(path):
         raise errors.Usage(
-            f"--roll-forward needs a backup, but `{path}` is a data directory",
+            f"--roll-forward requires a backup, but `{path}` is a data directory",
             where="--roll-forward",
-            next_step="specify the backup as SOURCE, and the data directory after --roll-forward",
+            next_step="specify the backup as SOURCE and the data directory as the value of --roll-forward",
         )
     progress = unpacking.progress
     with open_source(path, skip_hash_check=skip_hash_check, unpacking=replace(unpacking, adopt_log=False)) as backup:

@@ -45,7 +45,7 @@ class Witness:
     @classmethod
     def of_archive(cls, records: Iterable[mvcc.Record], compact_revision: int) -> Witness:
         """A witness with the records of the archive, in order."""
-        return cls("the archive", ((*mvcc.encode_record(record), None) for record in records), compact_revision)
+        return cls("the change archive", ((*mvcc.encode_record(record), None) for record in records), compact_revision)
 
     @property
     def is_silent(self) -> bool:
@@ -90,7 +90,9 @@ class Witness:
         return False
 
     def _disagreement(self) -> Disagreement:
-        return Disagreement(f"{self.name} has another record at revision {mvcc.decode_revision(self._next[0]).main}")
+        return Disagreement(
+            f"{self.name} has a different record at revision {mvcc.decode_revision(self._next[0]).main}"
+        )
 
 
 class DatabaseRemains:
@@ -132,7 +134,7 @@ class DatabaseWitness(Witness):
             return newest
         if own > revision + max(0, ahead) or own < min(revision + min(0, ahead) - 1, self._compact_revision):
             raise Disagreement(
-                f"{self.name} has revision {own} at entry {index + ahead}, which does not fit the backup"
+                f"{self.name} is at revision {own} at entry {index + ahead}, which is inconsistent with the backup"
             )
         return newest
 

@@ -62,7 +62,7 @@ def examine(damaged: DamagedStore, progress: Progress, *, without_doubtful: bool
             f"no data can be read from `{damaged.path.name}`",
             where=str(damaged.path),
             why=roots.found_by,
-            next_step="restore the newest backup that passes `backstay snapshot verify BACKUP`",
+            next_step="restore the latest backup that passes `backstay snapshot verify BACKUP`",
         )
     return salvage
 

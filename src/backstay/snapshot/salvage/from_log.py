@@ -15,14 +15,14 @@ from backstay.text.values import Revision
 _COMPARED = 10_000
 """How many records are compared to decide whether log and database belong to the same history."""
 
-_ESTIMATED = "the newest page of the database is lost, so the revisions of records from the log are estimates"
+_ESTIMATED = "the newest database page is lost, so the revisions of records recovered from the WAL are estimated"
 
 
 def apply_log(salvage: Salvage, log: LogRemains, progress: Progress) -> None:
     """Add data from the log to `salvage`: all data, or only the data that the database lacks."""
     if log.last_index < log.first_index:
         return
-    progress.begin("applying the log", None)
+    progress.begin("replaying the WAL", None)
     if log.begins_the_history:
         replayed = replay_everything(log)
         if _is_same_history(replayed, salvage.pages):
@@ -65,7 +65,7 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
         salvage.recovered, salvage.explained = tuple(found.items), found.explained
         salvage.incomplete = found.incomplete
         if found.estimated:
-            salvage.notes += (f"records from the log whose revision is an estimate: {found.estimated}",)
+            salvage.notes += (f"WAL records with an estimated revision: {found.estimated}",)
         if not reaches_the_end and found.last is not None and found.last.main == known.last:
             # The log also has the records after the last readable page of the database.
             start, revision = found.last.index + 1, Revision(found.last.main)
@@ -104,7 +104,7 @@ def _take_state(salvage: Salvage, replayed: Replayed) -> None:
     salvage.compact_revision = max(salvage.compact_revision, state.compact_revision)
     salvage.log_entries = replayed.entry_count
     if replayed.unusable:
-        salvage.notes += (f"log entries that could not be applied: {replayed.unusable}",)
+        salvage.notes += (f"WAL entries that could not be applied: {replayed.unusable}",)
 
 
 def _is_same_history(replayed: Replayed, pages: PageRecords) -> bool:

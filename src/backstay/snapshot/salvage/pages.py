@@ -84,7 +84,7 @@ class PageRecords:
         """Inline buckets and damaged leaves, which `leaf_at` cannot read again. The keys are positions in `_leaves`."""
         self._in_tree = bytearray(pages_in_file(database) + 1)
         last = b""
-        progress.begin("reading the tree", database.data_size)
+        progress.begin("reading the B+ tree", database.data_size)
         for part in (
             walk(database, header, is_revision) if header is not None else (Hole(b"", None, 0, roots.found_by),)
         ):
@@ -99,7 +99,7 @@ class PageRecords:
         if not roots.is_newest and header is not None and not (self.holes and self.holes[-1].upper is None):
             # A later transaction may have added records after the end of this tree.
             self._places.append(len(self._leaves))
-            self.holes.append(Hole(last + b"\0", None, 0, f"read by {roots.found_by}"))
+            self.holes.append(Hole(last + b"\0", None, 0, f"read using {roots.found_by}"))
         self.last_key = last
         """Of the newest record in the tree; empty if it has none."""
         self._leads_everywhere = roots.keeps_its_pages or 0 in self._leaves  # an inline bucket has no pages
@@ -202,7 +202,7 @@ class PageRecords:
         strays = []
         holes = self.holes if self._leads_everywhere else [_EVERYTHING]
         not_strays = _LEAF_BEGINS + _LEAF_GOES_ON if self._leads_everywhere else _LEAF_GOES_ON
-        self._progress.begin("looking at every page", len(self._database.buffer))
+        self._progress.begin("scanning all pages", len(self._database.buffer))
         for number in range(2, pages_in_file(self._database)):
             if number % _ADVANCE_PAGES == 0:
                 self._advance()

@@ -29,7 +29,7 @@ class Roots:
     headers: Mapping[bytes, bytes] = field(default_factory=dict)
     is_newest: bool = False
     keeps_its_pages: bool = False
-    found_by: str = "nothing: both meta pages and every list of buckets are unreadable"
+    found_by: str = "no index: both meta pages and all bucket lists are unreadable"
 
 
 def find_roots(database: Database) -> Roots:
@@ -75,12 +75,12 @@ def _older_copy(database: Database) -> Roots:
         if (age := _age(database, headers)) > newest:
             best, newest = headers, age
     if best:
-        return Roots(best, found_by=f"an older list of the buckets, written at log entry {newest[0]}")
+        return Roots(best, found_by=f"an older bucket list, written at WAL entry {newest[0]}")
     root = _record_root(database, branches)
     if root is None:
         return Roots()
     headers = {schema.KEY: layout.BUCKET_HEADER.pack(root, 0)}
-    return Roots(headers, found_by=f"the tree of the records under page {root}")
+    return Roots(headers, found_by=f"the record tree rooted at page {root}")
 
 
 def _age(database: Database, headers: Mapping[bytes, bytes]) -> tuple[int, bytes]:

@@ -31,7 +31,7 @@ def write(salvage: Salvage, target: Path, *, disk: Disk, progress: Progress) -> 
             raise
     # The records contradict each other, so only the newest record of each key can be used.
     salvage.keeps_history = False
-    salvage.notes += ("records of a key contradict each other, so the history was left out",)
+    salvage.notes += ("the records for a key are inconsistent, so the history was omitted",)
     return _write(salvage, target, disk, progress)
 
 
@@ -87,8 +87,8 @@ def _refuse_unsound(written: Path, target: Path, progress: Progress) -> None:
     ]
     if wrong:
         raise errors.RestoreUnproven(
-            "the salvaged file failed the verification, so backstay deleted it",
+            "the salvaged file failed verification and was deleted",
             where=str(target),
             why="\n".join(wrong[:5]),
-            next_step="salvage another copy of the damaged file, or restore an older snapshot",
+            next_step="salvage another copy of the corrupt file, or restore an older snapshot",
         )

@@ -65,15 +65,15 @@ def open_damaged(path: Path, unpacking: Unpacking) -> Iterator[DamagedStore]:
         except FormatError as problem:
             what, next_step = described(head, path)
             raise errors.NoSnapshot(
-                f"`{path.name}` contains no part of a database" + (f": it is {what}" if what else ""),
+                f"`{path.name}` does not contain any database pages" + (f": it is {what}" if what else ""),
                 where=shown(path),
                 why=problem.why or problem.what,
                 next_step=next_step,
             ) from problem
         directory = data_directory_of(path)
-        notes = [] if directory is None else [f"only the database was read: specify {directory} to use its log too"]
+        notes = [] if directory is None else [f"only the database was read: specify {directory} to use its WAL as well"]
         if not _is_as_saved(file.buffer, unpacking.progress):
-            notes.append("the SHA-256 is wrong: the file has changed since it was saved, and any value may be wrong")
+            notes.append("SHA-256 mismatch: the file has changed since it was saved, so any value may be corrupt")
         description = f"{shown(path)} ({size_text(file.size)})"
         yield DamagedStore(path, description, database, LogRemains(()), tuple(notes), (file,))
 
@@ -83,7 +83,7 @@ def _is_as_saved(file: Buffer, progress: Progress) -> bool:
     trailer = trailer_of(file)
     if trailer is None:
         return True
-    progress.begin("comparing the SHA-256", None)
+    progress.begin("verifying the SHA-256 checksum", None)
     with memoryview(file) as content, content[:-TRAILER_SIZE] as saved:
         return hashlib.sha256(saved).digest() == trailer
 
@@ -105,6 +105,6 @@ def _directory(opened: ExitStack, path: Path, unpacking: Unpacking) -> DamagedSt
         notes.append("there is no database")
     segments = list(map_segments(opened, unpacking.log_of(path) or member / "wal"))
     log = LogRemains(Segment(segment.path.name, segment.buffer) for segment in segments)
-    described_log = f"log {size_text(sum(segment.size for segment in segments))}" if segments else "no log"
+    described_log = f"WAL {size_text(sum(segment.size for segment in segments))}" if segments else "no WAL"
     description = f"{path} (database {size_text(size)}, {described_log})"
     return DamagedStore(path, description, database, log, tuple(notes), (*files, *segments))

@@ -65,12 +65,11 @@ def answers_only_of(member_id: MemberId, ask: Callable[[Revision], HashKV]) -> C
     def asked(revision: Revision) -> HashKV:
         answer = ask(revision)
         if answer.member_id not in (None, 0, member_id):
-            why = f"member {hex_id(answer.member_id)} answers at this address, not member {hex_id(member_id)}"
+            why = f"this address is served by member {hex_id(answer.member_id)} instead of member {hex_id(member_id)}"
             raise errors.RequestRefused(
-                f"cannot compare the snapshot with the data of member {hex_id(member_id)}, because its address leads to another "
-                "member",
+                f"cannot compare the snapshot with member {hex_id(member_id)} because its address points to a different member",
                 why=why,
-                next_step=f"add a working address of member {hex_id(member_id)} to --endpoints",
+                next_step=f"add a working address for member {hex_id(member_id)} to --endpoints",
             )
         return answer
 
@@ -164,21 +163,19 @@ def compare(answer: MemberHash, revision: Revision, compact_revision: Revision, 
     member, got = answer.member, answer.hash_kv
     if got is None:
         problem = answer.problem
-        why = (problem.why or problem.what) if problem is not None else "no answer"
+        why = (problem.why or problem.what) if problem is not None else "no response"
         return Comparison(member.endpoint, member.member_id, Verdict.NOT_COMPARED, why)
     verdict, why = Verdict.DIFFERENT, ""
     if got.compact_revision < compact_revision:
         verdict = Verdict.NOT_COMPARED
-        why = (
-            f"the compact revision of the member is {got.compact_revision}, but that of the file is {compact_revision}"
-        )
+        why = f"the compact revision is {got.compact_revision} on the member but {compact_revision} in the file"
     elif any(file_hash(revision, got.compact_revision, rule) == got.hash for rule in _RULES):
         verdict = Verdict.SAME
     else:
         expected = file_hash(revision, got.compact_revision, _RULES[0])
         why = (
-            f"at revision {revision}, compacted at {got.compact_revision}, the hash of the member is {got.hash}, but that of the "
-            f"file is {expected}"
+            f"at revision {revision} (compact revision {got.compact_revision}), the hash is {got.hash} on the member "
+            f"but {expected} in the file"
         )
     return Comparison(member.endpoint, member.member_id, verdict, why, got.hash, got.compact_revision)
 
@@ -189,10 +186,9 @@ def refusal_of(sender: HashSource, comparisons: Sequence[Comparison]) -> Backsta
     if not different:
         return None
     return errors.MembersDisagree(
-        f"not all members have the same keys as {sender}",
+        f"the keys on some members differ from those on {sender}",
         where=", ".join(comparison.endpoint for comparison in different),
         why="\n".join(f"{comparison.endpoint}: {comparison.why}" for comparison in different),
-        next_step="do not compact or restart any member; save a snapshot of each member with "
-        "`backstay snapshot save FILE --endpoints MEMBER --skip-other-members`, and compare the snapshots to find the member "
-        "that differs",
+        next_step="do not compact or restart any member; save a snapshot of each member with `backstay snapshot save "
+        "FILE --endpoints MEMBER --skip-other-members`, then compare the snapshots to find the member that differs",
     )

@@ -41,7 +41,7 @@ def largest_other_group(comparisons: Sequence[Comparison]) -> list[Comparison]:
 def difference_findings(comparisons: Sequence[Comparison]) -> list[Finding]:
     """A warning for each member that differs from a snapshot that was kept."""
     return [
-        MEMBER_OUTVOTED.at(one.endpoint, f"the data of member {hex_id(one.member_id)} differs from that of the others")
+        MEMBER_OUTVOTED.at(one.endpoint, f"the data on member {hex_id(one.member_id)} differs from the other members")
         for one in comparisons
         if one.verdict is Verdict.DIFFERENT
     ]
@@ -60,5 +60,5 @@ def from_majority[Result](
         sender = Endpoint.parse(outvoted.endpoint)
         if is_named and sender not in options.endpoints:
             raise
-    _log.info("the snapshot differs from the majority; saving that of %s", sender)
+    _log.info("the snapshot differs from the majority; saving a snapshot from %s instead", sender)
     return save(sender)

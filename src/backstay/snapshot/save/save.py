@@ -306,10 +306,10 @@ def _lags(path: Path, source: SnapshotSource) -> bool:
 def _staleness(source: SnapshotSource, revision: Revision) -> Iterator[Finding]:
     if not source.has_quorum:
         yield SNAPSHOT_STALE.at(
-            source.hashes.endpoint, "its member has no quorum, so the snapshot may lack the newest writes"
+            source.hashes.endpoint, "the source member has no quorum, so the snapshot may be missing the latest writes"
         )
     elif revision < source.revision:
-        evidence = f"the snapshot lacks the newest writes: it has revision {revision}, and etcd had {source.revision}"
+        evidence = f"the snapshot is missing the latest writes: it is at revision {revision}, but etcd was at {source.revision}"
         yield SNAPSHOT_STALE.at(source.hashes.endpoint, evidence)
 
 
@@ -317,10 +317,10 @@ def _refuse_outdated(source: SnapshotSource, revision: Revision) -> None:
     """Older releases send whichever file has the path of their database. An old copy has the right hash for its own revision."""
     if source.is_alone and revision < source.revision:
         raise errors.SnapshotInvalid(
-            "etcd has sent a snapshot that lacks its newest writes",
+            "etcd sent a snapshot that is missing its latest writes",
             where=source.hashes.endpoint,
-            why=f"the snapshot has revision {revision}, but etcd had revision {source.revision} before it began to send; "
-            "somebody may have replaced its database",
+            why=f"the snapshot is at revision {revision}, but etcd was at revision {source.revision} before the "
+            "transfer started; its database may have been replaced",
             next_step=advice("do not restart this etcd yet; run `sudo backstay doctor` on its host"),
         )
 

@@ -71,7 +71,7 @@ def check_stored_hashes(
             (), tuple(differences.get(other.member_id) or _comparison(other, confirmed) for other in others)
         )
     due = _due(sender, others, file.history, now)
-    _log.info("confirmed by stored hashes: %d members; due for a fresh hash: %d", len(confirmed), len(due))
+    _log.info("members verified by stored hashes: %d; members that need a new hash: %d", len(confirmed), len(due))
     return StoredCheck(due, tuple(_comparison(other, confirmed) for other in others if other not in due))
 
 
@@ -108,7 +108,7 @@ def _clients(members: Sequence[HashSource]) -> dict[MemberId, Client]:
 def _comparison(member: HashSource, confirmed: set[MemberId]) -> Comparison:
     if member.member_id in confirmed:
         return Comparison(member.endpoint, member.member_id, Verdict.SAME)
-    why = "it has no comparable hash of a compaction, and was compared less than a day ago"
+    why = "it has no comparable compaction hash and was last compared less than a day ago"
     return Comparison(member.endpoint, member.member_id, Verdict.NOT_COMPARED, why)
 
 
@@ -123,8 +123,8 @@ def _differences(
             continue
         stored = hashes[other.member_id]
         if other.member_id in agreement.different if own is None else stored.hash != own:
-            why = f"at its compaction of revision {agreement.revision}, the hash was {stored.hash}"
-            why += "" if own is None else f", but that of the snapshot's member was {own}"
+            why = f"its hash for the compaction at revision {agreement.revision} was {stored.hash}"
+            why += "" if own is None else f", but the hash on the snapshot's source member was {own}"
             yield Comparison(
                 other.endpoint, other.member_id, Verdict.DIFFERENT, why, stored.hash, stored.compact_revision
             )

@@ -50,10 +50,10 @@ def receive(
     """
     first = next(chunks, None)
     if first is None:
-        raise _broken("the stream ended before the first byte", where)
+        raise _broken("the stream ended before any data was received", where)
     total = first.remaining_bytes + len(first.blob)
     if total % _SECTOR or not 0 < total < _SIZE_LIMIT:
-        raise _broken(f"etcd announced {total} bytes, which is not a valid size of a database", where)
+        raise _broken(f"etcd reported a size of {total} bytes, which is not a valid database size", where)
     size_known(total + TRAILER_BYTES)
     progress.begin("receiving", total)
     digest = hashlib.sha256()
@@ -70,7 +70,7 @@ def receive(
                 remaining -= len(blob)
                 if remaining != chunk.remaining_bytes:
                     raise _broken(
-                        f"etcd announced {chunk.remaining_bytes} remaining bytes, but {remaining} are missing", where
+                        f"etcd reported {chunk.remaining_bytes} remaining bytes, but {remaining} were expected", where
                     )
                 batch.append(blob)
                 batched += len(blob)
@@ -86,21 +86,21 @@ def receive(
             else:
                 trailer += blob
                 if len(trailer) > TRAILER_BYTES:
-                    raise _broken("the stream is longer than etcd announced", where)
+                    raise _broken("the stream is longer than the size that etcd reported", where)
             version = chunk.version or version
             chunk = next(chunks, None)
         if remaining or len(trailer) != TRAILER_BYTES:
             missing = remaining + TRAILER_BYTES - len(trailer)
-            raise _broken(f"the stream ended {missing} bytes too early, after {size_text(total - remaining)}", where)
+            raise _broken(f"the stream ended {missing} bytes early, after {size_text(total - remaining)}", where)
         if hashing is not None:
             hashing.result()
     if digest.digest() != trailer:
         raise errors.SnapshotInvalid(
-            "the SHA-256 from etcd does not match the received data",
+            "the SHA-256 checksum from etcd does not match the received data",
             where=where,
             why=f"computed {digest.hexdigest()}, received {trailer.hex()}",
-            next_step="try again; if the error comes back, the network or the member's memory is probably faulty: use another "
-            "member, if the cluster has one",
+            next_step="try again; if the error persists, the network or the member's memory is probably faulty, so "
+            "use another member if the cluster has one",
         )
     file.write([trailer])
     return Received(total + TRAILER_BYTES, digest.hexdigest(), version)

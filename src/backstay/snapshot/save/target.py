@@ -46,7 +46,7 @@ def check_target(
     *,
     replaces: bool = False,
     free_bytes: FreeBytes = free_bytes_of,
-    if_taken: str = "specify a directory with a slash at the end, to get a file name with date and time; or add --replace",
+    if_taken: str = "specify a directory with a trailing slash to get a timestamped file name, or add --replace",
 ) -> Target:
     """Check `path` before writing. With `replaces`, an old snapshot may exist; it takes space until the new snapshot is complete.
 
@@ -61,7 +61,7 @@ def check_target(
         raise missing_directory(path)
     if not os.access(directory, os.W_OK | os.X_OK):
         raise errors.TargetUnwritable(
-            f"cannot write `{path}`", where=str(directory), why="no permission, or a read-only file system"
+            f"cannot write `{path}`", where=str(directory), why="permission denied or read-only file system"
         )
     room = require_room(directory, needed_bytes, "the snapshot", largest_file_bytes=needed_bytes, count_free=free_bytes)
     return Target(path, room)
@@ -81,7 +81,7 @@ def refuse_other_files(path: Path) -> None:
         return
     if lacks_its_log(path.resolve()):
         raise errors.TargetExists(
-            f"backstay does not replace `{path}`, because it is the database in a data directory of etcd",
+            f"refusing to replace `{path}` because it is the database file in an etcd data directory",
             where=str(path),
             next_step="specify another file",
         )
@@ -92,7 +92,7 @@ def refuse_other_files(path: Path) -> None:
         head = b"?"
     if file_status.is_symlink(path) or not file_status.is_file(path) or (head and not is_database(head)):
         raise errors.TargetExists(
-            f"backstay does not replace `{path}`, because it is a link, or not a plain snapshot",
+            f"refusing to replace `{path}` because it is a link or is not a plain snapshot",
             where=str(path),
             next_step="specify another file",
         )
@@ -107,9 +107,9 @@ def refuse_newer(path: Path, revision: Revision) -> None:
         return  # it is absent or damaged, so replacing it loses nothing
     if there > revision:
         raise errors.TargetExists(
-            f"backstay does not replace the snapshot `{path}`, because it has newer data than this etcd",
+            f"refusing to replace snapshot `{path}` because it contains newer data than this etcd",
             where=str(path),
-            why=f"the newest revision is {there} in the file, but {revision} in etcd: "
-            "the file is probably from another cluster, or etcd was restored from an older backup",
-            next_step="rename the existing file, and save again",
+            why=f"the latest revision is {there} in the file but {revision} in etcd, which usually means that the "
+            "file is from another cluster or that etcd was restored from an older backup",
+            next_step="rename the existing file and try again",
         )

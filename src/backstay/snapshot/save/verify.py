@@ -122,11 +122,11 @@ def _hashes_of(store: OpenedStore, inspection: Inspection) -> hash_check.FileHas
 def _refuse_own_difference(source: HashSource, own: Comparison | None) -> None:
     if own is not None and own.verdict is Verdict.DIFFERENT:
         raise errors.SnapshotInvalid(
-            "the keys in the new snapshot differ from those of the member that sent it",
+            "the keys in the new snapshot do not match the member that sent it",
             where=str(source),
             why=own.why,
-            next_step="save from another member. Also check that all members have the same data: run `sudo backstay doctor` on "
-            "the host of a member",
+            next_step="save the snapshot from another member, and check that all members have the same data by "
+            "running `sudo backstay doctor` on a member's host",
         )
 
 
@@ -149,9 +149,10 @@ def _doubts(
 
 def _refused(why: str, source: HashSource) -> errors.BackstayError:
     return errors.SnapshotInvalid(
-        "the member's database is damaged, so its snapshot is not kept",
+        "the member's database is corrupt, so the snapshot was discarded",
         where=str(source),
         why=why,
-        next_step="save from another member; if all are damaged, keep the newest snapshot that passes "
-        "`backstay snapshot verify BACKUP`. Before you restart this etcd, run `sudo backstay doctor` on its host",
+        next_step="save the snapshot from another member; if all members are corrupt, keep the latest snapshot that "
+        "passes `backstay snapshot verify BACKUP`. Before restarting this etcd, run `sudo backstay doctor` on its "
+        "host",
     )

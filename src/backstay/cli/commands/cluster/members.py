@@ -37,7 +37,7 @@ def directory_options(function: CommandBody) -> CommandBody:
         ["--directory"],
         type=click.Path(path_type=Path, file_okay=False),
         metavar="DIR",
-        help="The directory with the data of all members. Default: NAME.cluster.",
+        help="The directory that contains the data of all members. Default: NAME.cluster.",
     )
     name = Option(["--name"], metavar="NAME", help=f"The name of the cluster. Default: {DEFAULT_NAME}.")
     return attach(function, [directory, name])
@@ -57,10 +57,11 @@ def cluster_directory(directory: Path | None, name: str | None) -> Path:
 @connection_options
 @directory_options
 def status(call: Call, *, directory: Path | None, name: str | None, connection: ConnectionSettings) -> int:
-    """Show the role, revision, raft index, lag, size and health of every member.
+    """Show the role, revision, Raft index, lag, size and health of every member.
 
-    The exit status is 0 when all members are healthy, 3 when the cluster serves without some of them, 12 when it does not serve,
-    and 7 when authentication is enabled and you gave no --user. Of the connection options, only --user and --password are used.
+    The exit status is 0 if all members are healthy, 3 if the cluster is available but some members are not, 12 if the cluster is
+    unavailable, and 7 if authentication is enabled and --user was not specified. All connection options except --user and
+    --password are ignored.
     """
     cluster = load_cluster(cluster_directory(directory, name))
     settings = ask_password(connection)
@@ -97,9 +98,9 @@ def status_text(status: ClusterStatus) -> str:
     notes = [f"{member.name}: {member.problem}" for member in status.members if member.problem]
     notes += [f"alarm: {alarm}" for alarm in status.alarms]
     if status.wants_user:
-        notes.append("the store has users: give --user root[:PASSWORD] to see more")
+        notes.append("authentication is enabled: add --user root[:PASSWORD] for more details")
     elif not status.serves:
-        notes.append("the cluster does not serve")
+        notes.append("the cluster is unavailable")
     if status.next_step:
         notes.append(f"Next: {status.next_step}")
     return "\n\n".join(part for part in (table, "\n".join(printable(note) for note in notes)) if part)
@@ -120,9 +121,10 @@ def _number(value: int | None) -> int | str:
 @directory_options
 @click.argument("member", metavar="MEMBER")
 def kill(call: Call, *, member: str, directory: Path | None, name: str | None) -> None:
-    """Kill the process of MEMBER (its name or number) at once, to see how the others continue.
+    """Kill MEMBER (a name or number) immediately, to test how the cluster handles a member failure.
 
-    Only members that `backstay cluster up` started can be killed. `backstay cluster up` restarts the member on its data.
+    Only members started by `backstay cluster up` can be killed. Run `backstay cluster up` to restart the member with its existing
+    data.
     """
     plan = plan_kill(load_cluster(cluster_directory(directory, name)), member)
     report = report_of(plan) if call.dry_run else break_member(plan, call.clock, LocalDisk())
@@ -137,32 +139,28 @@ def _broken_text(report: BreakReport, *, is_done: bool) -> str:
     if report.moved_to is not None:
         lines.append(f"{'moved' if is_done else 'would move'} {report.data_directory} to {report.moved_to}")
     if report.serves:
-        lines.append("The others are a majority: the cluster continues.")
+        lines.append("The remaining members have quorum, so the cluster stays available.")
     elif report.has_quorum:
-        lines.append("Too few members run: the cluster does not serve until you start them.")
+        lines.append("Too few members are running for quorum, so the cluster is unavailable until you start them.")
     else:
-        lines.append("No majority has its data: the cluster cannot continue, and you need a restore.")
+        lines.append("Too many members have lost their data to reach quorum, so the cluster must be restored.")
     return "\n".join(printable(line) for line in [*lines, f"Next: {report.next_step}"])
 
 
 @own_command(
-    examples="""
-    backstay cluster empty local-3 --dry-run
-    backstay cluster empty local-3 --yes
-    # it joins again, as a new member that copies everything
-    backstay cluster up
-    """,
+    examples="\n    backstay cluster empty local-3 --dry-run\n    backstay cluster empty local-3 --yes\n    # rejoin it "
+    "as a new member, which replicates all data\n    backstay cluster up\n    ",
     changes=True,
     asks=True,
 )
 @directory_options
 @click.argument("member", metavar="MEMBER")
 def empty(call: Call, *, member: str, directory: Path | None, name: str | None) -> None:
-    """Kill MEMBER (its name or number) and move its data aside, as if it had a new, empty disk.
+    """Kill MEMBER (a name or number) and move its data aside, to simulate a replaced disk.
 
-    Only data that `backstay cluster up` created can be moved. `cluster down --purge` deletes the moved data. An emptied member
-    must not simply start again, because it no longer knows how it voted in elections. `backstay cluster up` removes it and adds
-    it as a new member.
+    Only data created by `backstay cluster up` can be moved; `cluster down --purge` deletes the moved data. A member that has lost
+    its data must not be restarted directly, because it has no record of its votes in leader elections. `backstay cluster up`
+    removes it and adds it back as a new member.
     """
     plan = plan_empty(load_cluster(cluster_directory(directory, name)), member)
     if call.dry_run:
@@ -170,7 +168,7 @@ def empty(call: Call, *, member: str, directory: Path | None, name: str | None) 
         return
     if not call.yes:
         click.echo(_broken_text(report_of(plan), is_done=False) + "\n", err=True)
-        call.confirm("Do this now?")
+        call.confirm("Proceed?")
     report = break_member(plan, call.clock, LocalDisk())
     call.show(report, lambda: _broken_text(report, is_done=True))
 
@@ -184,35 +182,37 @@ def empty(call: Call, *, member: str, directory: Path | None, name: str | None) 
     asks=True,
 )
 @directory_options
-@switch_option("--purge", help="Delete the data, certificates and logs of the cluster.")
+@switch_option("--purge", help="Delete the cluster's data, certificates and logs.")
 def down(call: Call, *, directory: Path | None, name: str | None, purge: bool) -> None:
-    """Stop every member with SIGTERM and wait; `backstay cluster up` starts them again.
+    """Stop all members with SIGTERM and wait for them to exit. `backstay cluster up` restarts them.
 
-    The command checks the start time of each process, so it never signals another program that got the same PID. --purge deletes
-    only files that the cluster created: a data directory that you gave to `cluster up --from` stays.
+    The command checks each process's start time, so it never signals an unrelated process that has reused the PID. --purge deletes
+    only files that the cluster created; a data directory passed to `cluster up --from` is kept.
     """
     plan = plan_down(load_cluster(cluster_directory(directory, name)), purge=purge)
     if call.dry_run:
         planned = _as_report(plan)
-        call.show(planned, lambda: f"Plan (nothing was changed)\n\n{_ended_text(planned, 'would end', 'would remove')}")
+        call.show(
+            planned, lambda: f"Plan (nothing was changed)\n\n{_ended_text(planned, 'would stop', 'would remove')}"
+        )
         return
     if plan.removes and not call.yes:
-        click.echo(f"Plan\n\n{_ended_text(_as_report(plan), 'would end', 'would remove')}\n", err=True)
-        call.confirm("Do this now?")
+        click.echo(f"Plan\n\n{_ended_text(_as_report(plan), 'would stop', 'would remove')}\n", err=True)
+        call.confirm("Proceed?")
     with call.progress() as progress:
         report = take_down(plan, call.clock, progress)
-    call.show(report, lambda: _ended_text(report, "ended", "removed"))
+    call.show(report, lambda: _ended_text(report, "stopped", "removed"))
 
 
 def _ended_text(report: DownReport, ended: str, removed: str) -> str:
     """The stopped members, and the removed and remaining files, as a plan or as a report."""
     lines = [
-        f"{ended} {member.name}, process {member.pid}{' (killed: it did not end by itself)' if member.was_killed else ''}"
+        f"{ended} {member.name}, process {member.pid}{' (killed because it did not exit)' if member.was_killed else ''}"
         for member in report.stopped
     ]
     lines += [f"{removed} {path}" for path in report.removed]
     lines += [f"stays: {path}" for path in report.kept]
-    return "\n".join(printable(line) for line in lines) or f"no member of {printable(report.name)} runs"
+    return "\n".join(printable(line) for line in lines) or f"no members of {printable(report.name)} are running"
 
 
 def _as_report(plan: DownPlan) -> DownReport:

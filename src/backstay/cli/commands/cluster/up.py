@@ -26,14 +26,10 @@ from backstay.snapshot.opened.downloads import shown
 
 
 @own_command(
-    examples="""
-    backstay cluster up
-    backstay cluster up --members 3 --tls --directory /var/tmp/three
-    # a backup, served by three members
-    backstay cluster up --from backup.db --name rehearsal
-    # the directory of a stopped `backstay serve` grows to three members
-    backstay cluster up --from /var/lib/store --members 3
-    """,
+    examples="\n    backstay cluster up\n    backstay cluster up --members 3 --tls --directory /var/tmp/three\n    # "
+    "start a three-member cluster from a backup\n    backstay cluster up --from backup.db --name rehearsal\n    # "
+    "expand the data directory of a stopped `backstay serve` to three members\n    backstay cluster up --from "
+    "/var/lib/store --members 3\n    ",
     changes=True,
     asks=True,
 )
@@ -45,19 +41,18 @@ from backstay.snapshot.opened.downloads import shown
     "source",
     type=click.Path(readable=False),
     metavar="DIR|FILE",
-    help="A snapshot to restore, or a stopped member's data directory. "
-    "If you give a directory, the first member changes it in place.",
+    help="A snapshot to restore, or a stopped member's data directory. A directory is modified in place by the first member.",
 )
 @switch_option(
     "--tls",
-    help="Use TLS, and require certificates from peers and clients. This is the default for a snapshot in --from; "
-    "--tls=false turns it off.",
+    help="Use TLS and require peer and client certificates. Enabled by default when --from is a snapshot; disable "
+    "with --tls=false.",
 )
 @click.option(
     "--etcd",
     type=click.Path(path_type=Path, readable=False),
     metavar="FILE",
-    help="The etcd program to start. Default: `etcd` in the PATH.",
+    help="The etcd binary to run. Default: `etcd` on the PATH.",
 )
 @unpacking_options
 @downloading("source", chooses=True)
@@ -73,13 +68,13 @@ def command(
     unpacking: Unpacking,
     connection: ConnectionSettings,
 ) -> None:
-    """Start a real etcd cluster on the loopback of this machine. It keeps running after this command.
+    """Start a real etcd cluster on this machine's loopback interface. The cluster keeps running after the command exits.
 
-    The command waits until every member serves the same data. With a directory in --from, the first member starts on it, and the
-    others join one by one: first as learners, and as voters when they have caught up. Run the command again to restart a stopped
-    cluster, or to continue after an interruption. Of the connection options, only --user and --password are used.
+    The command waits until all members serve the same data. If --from specifies a data directory, the first member starts from it,
+    and the others join one at a time as learners and are promoted once they have caught up. Rerun the command to restart a stopped
+    cluster or to continue after an interruption. All connection options except --user and --password are ignored.
 
-    For one member that needs no etcd program, use `backstay serve`.
+    To run a single member without an etcd binary, use `backstay serve`.
     """
     environment = call.environment
     cluster_dir = cluster_directory(directory, name)
@@ -104,13 +99,13 @@ def command(
         if plan.changes_source and not call.yes:
             progress.finish()
             click.echo(f"Plan\n\n{plan_text(plan)}\n", err=True)
-            call.confirm("Do this now?")
+            call.confirm("Proceed?")
         tools = UpTools(LocalDisk(), call.clock, progress, os.urandom, unpacking)
         report = bring_up(plan, tools, user=user, password=password)
     except KeyboardInterrupt:
         progress.finish()
         stop = suggest(OWN, "backstay cluster down --directory {}", cluster_dir)
-        call.reporting.warn(f"interrupted: run the same command again to continue, or `{stop}` to stop all members")
+        call.reporting.warn(f"interrupted: rerun the command to continue, or run `{stop}` to stop all members")
         raise
     finally:
         progress.finish()
@@ -132,7 +127,7 @@ def plan_text(plan: UpPlan) -> str:
         [
             ("Cluster", f"{cluster.name} in {cluster.directory}"),
             ("etcd", f"{cluster.program.version}, {cluster.program.path}"),
-            ("Source", shown(cluster.source) if cluster.source else "none, it begins empty"),
+            ("Source", shown(cluster.source) if cluster.source else "none (starts empty)"),
         ]
     )
     members = columns(
@@ -150,10 +145,10 @@ def report_text(report: UpReport) -> str:
     """The running cluster, and commands to paste."""
     cluster = report.cluster
     count = len(cluster.members)
-    agreement = "not checked: the store has users, and you gave no --user"
+    agreement = "not checked: authentication is enabled and --user was not specified"
     if report.hash is not None:
-        agreement = f"{report.hash} at revision {report.revision}, the same on {count} of {count} members"
-        agreement += ", and the same as in the source" if report.is_proven else ""
+        agreement = f"{report.hash} at revision {report.revision}, identical on {count} of {count} members"
+        agreement += " and in the source" if report.is_proven else ""
     head = pairs(
         [
             ("Cluster", f"{cluster.name} in {cluster.directory}"),

@@ -58,40 +58,23 @@ _PATH = click.Path(path_type=Path, readable=False)
 
 
 @own_command(
-    examples="""
-    # from the best source that this host knows
-    sudo backstay recover --plan
-    sudo backstay recover
-    # exactly this state
-    sudo backstay recover /backup/etcd.db
-    sudo backstay recover --from /backup/etcd.db
-    sudo backstay recover --from near --at 2026-11-27T18:00
-    # three hosts, from any machine that reaches them with ssh
-    backstay recover --hosts cp1,cp2,cp3
-    # an etcd in pods, from any machine with a kubeconfig
-    backstay recover --statefulset shop/etcd --identity operator.key
-    # the whole cluster as it was yesterday; if it is healthy, you confirm with the name of this host's member
-    sudo backstay recover --at yesterday --cluster-name control-plane-1
-    # a new host: certificates, manifests and data
-    sudo backstay recover --from s3://bucket/etcd --identity recovery-kit.txt
-    # after the control plane was reinstalled: the data, the CAs and the flags
-    sudo backstay recover --yes --identity operator.key
-    # after a power cut
-    sudo backstay recover --resume
-    sudo backstay recover --rollback
-    # unattended, over a cluster that still answers
-    sudo backstay recover --from /backup/etcd.db --cluster-name control-plane-1 --yes
-    # unattended, on the only controller of k0s
-    sudo backstay recover --yes --apply
-    # three hosts without ssh: on cp2, allow cp1 to recover
-    sudo backstay recover --stand-by --for cp1
-    # on cp1, with the line that cp2 printed
-    sudo backstay recover --seen "$LINE"
-    # on cp2, then on cp3
-    sudo backstay recover --join https://10.0.0.1:2379 --founder 8e9e05c52164694d
-    # one broken member of a running cluster
-    sudo backstay recover --join https://10.0.0.1:2379
-    """,
+    examples="\n    # recover from the best source available on this host\n    sudo backstay recover --plan\n    sudo "
+    "backstay recover\n    # recover from a specific source\n    sudo backstay recover /backup/etcd.db\n    sudo "
+    "backstay recover --from /backup/etcd.db\n    sudo backstay recover --from near --at 2026-11-27T18:00\n    # "
+    "recover three hosts from any machine with SSH access to them\n    backstay recover --hosts cp1,cp2,cp3\n    # "
+    "recover an etcd StatefulSet from any machine with a kubeconfig\n    backstay recover --statefulset shop/etcd "
+    "--identity operator.key\n    # restore the cluster as of yesterday; if it is healthy, confirm with this host's "
+    "member name\n    sudo backstay recover --at yesterday --cluster-name control-plane-1\n    # rebuild on a new "
+    "host: certificates, manifests and data\n    sudo backstay recover --from s3://bucket/etcd --identity "
+    "recovery-kit.txt\n    # restore the data, CAs and flags after the control plane was reinstalled\n    sudo "
+    "backstay recover --yes --identity operator.key\n    # resume or roll back after an interruption\n    sudo "
+    "backstay recover --resume\n    sudo backstay recover --rollback\n    # replace a cluster that is still available, "
+    "without prompting\n    sudo backstay recover --from /backup/etcd.db --cluster-name control-plane-1 --yes\n    # "
+    "recover a single-controller k0s cluster without prompting\n    sudo backstay recover --yes --apply\n    # three "
+    "hosts without SSH: on cp2, allow cp1 to recover\n    sudo backstay recover --stand-by --for cp1\n    # on cp1, "
+    'with the line that cp2 printed\n    sudo backstay recover --seen "$LINE"\n    # on cp2, then on cp3\n    sudo '
+    "backstay recover --join https://10.0.0.1:2379 --founder 8e9e05c52164694d\n    # replace one failed member of a "
+    "running cluster\n    sudo backstay recover --join https://10.0.0.1:2379\n    ",
     changes=True,
     asks=True,
 )
@@ -101,132 +84,139 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--from",
     "source",
     metavar="SOURCE",
-    help="The snapshot, data directory or repository to recover from. Without it, the best source that this host knows.",
+    help="The snapshot, data directory or repository to recover from. Default: the best source available on this host.",
 )
-@switch_option("--roll-forward", help="With --from: add the later writes from the log of this host's member.")
-@click.option("--join", metavar="URL", help="Let this host join the running cluster that has a member at URL.")
+@switch_option("--roll-forward", help="With --from: replay later writes from the WAL of this host's member.")
+@click.option("--join", metavar="URL", help="Join this host to the running cluster that has a member at URL.")
 @click.option(
     "--stand-by",
     is_flag=True,
-    help="Stop the control plane of this host, to prepare a recovery of several hosts.",
+    help="Stop the control plane on this host in preparation for a multi-host recovery.",
 )
 @click.option(
     "--look",
     "looks",
     is_flag=True,
-    help="Print a line for --seen, so that another host can compare its etcd data with this host's data.",
+    help="Print a summary of this host's etcd data, to be passed to another host with --seen for comparison.",
 )
 @click.option(
     "--leave",
     "leave_name",
     metavar="NAME",
-    help="Remove the member NAME from the cluster permanently, or stop waiting for it after a recovery.",
+    help="Permanently remove member NAME from the cluster, or stop waiting for it after a recovery.",
 )
-@click.option("--resume", is_flag=True, help="Finish the recovery that was interrupted.")
+@click.option("--resume", is_flag=True, help="Resume an interrupted recovery.")
 @click.option(
-    "--rollback", is_flag=True, help="Undo a finished or interrupted recovery: restore the old data and the manifests."
+    "--rollback",
+    is_flag=True,
+    help="Roll back a completed or interrupted recovery by restoring the old data and manifests.",
 )
 @click.option(
     "--before",
     default="",
     metavar="ID",
-    help="With --rollback on several hosts: the recovery to undo. Run --stand-by first, which prints the ID.",
+    help="With --rollback on multiple hosts: the recovery to roll back. Run --stand-by first to get the ID.",
 )
 @click.option(
     "--founder",
     default="",
     metavar="ID",
-    help="With --join: the id of a member of the recovered cluster, so that this host does not join the old cluster.",
+    help="With --join: the ID of a member of the recovered cluster. Prevents this host from joining the old cluster.",
 )
 @click.option("--replaces", default="", metavar="NAME", help="With --join: the lost member that this host replaces.")
 @click.option(
     "--gone",
     multiple=True,
     metavar="NAME",
-    help="Continue without the member NAME. Only for a host that is lost for good, with its data; repeatable.",
+    help="Continue without member NAME. Use only if the host and its data are permanently lost. Can be repeated.",
 )
 @click.option(
     "--seen",
     multiple=True,
     metavar="LINE",
-    help="The line that --stand-by or --look printed on another host; repeatable.",
+    help="The line printed by --stand-by or --look on another host. Can be repeated.",
 )
 @click.option(
     "--for",
     "whom",
     metavar="NAME",
-    help="With --stand-by: the etcd --name of the host that recovers the cluster. Otherwise, the option names a distribution "
-    f"({', '.join(distribution.value for distribution in Distribution)}): recover then prints that distribution's "
-    "restore commands.",
+    help="With --stand-by: the etcd --name of the host that will recover the cluster. Otherwise: the distribution "
+    f"({', '.join(distribution.value for distribution in Distribution)}) whose restore commands should be printed.",
 )
 @click.option(
     "--apply",
     "applies",
     is_flag=True,
-    help="On k0s: carry out the recovery also with --yes or without a terminal. Otherwise such a command only prints the "
-    "restore commands of k0s.",
+    help="On k0s: perform the recovery even with --yes or when running non-interactively. Without this option, the "
+    "command only prints the k0s restore commands in those cases.",
 )
-@click.option("--plan", "plan_only", is_flag=True, help="The same as --dry-run.")
+@click.option("--plan", "plan_only", is_flag=True, help="Alias for --dry-run.")
 @click.option(
     "--etcd",
     type=_PATH,
     metavar="FILE",
-    help="The etcd program that verifies the restored data; by default that of this host, as for `drill`.",
+    help="The etcd binary used to verify the restored data. Default: the one found on this host, as for `drill`.",
 )
 @click.option(
-    "--data-dir", type=_PATH, metavar="DIR", help="The data directory of etcd, if this host has several etcds."
+    "--data-dir",
+    type=_PATH,
+    metavar="DIR",
+    help="The etcd data directory, if this host has more than one etcd instance.",
 )
 @click.option(
     "--cluster-name",
     default="",
     metavar="NAME",
-    help="Allow the recovery to replace a healthy cluster, or --rollback to give up the writes of more than a day. NAME is the "
-    "--name of the etcd on this host (kubeadm: the name of the node), not the cluster in backstay.toml.",
+    help="Allow the recovery to replace a healthy cluster, or --rollback to discard more than a day of writes. NAME "
+    "is the etcd --name on this host (with kubeadm, the node name), not the cluster name in backstay.toml.",
 )
 @click.option(
     "--lease",
     type=click.Choice(["drop-stale", "keep"]),
-    help="drop-stale (default): if later writes may be missing, and the data is not that of Kubernetes, drop short leases with "
-    "their keys, so that no lock returns to an earlier owner; keep: keep all leases.",
+    help="drop-stale (default): for non-Kubernetes data that may be missing later writes, drop short-lived leases "
+    "and their keys so that locks do not revert to earlier owners; keep: keep all leases.",
 )
 @click.option(
     "--pki",
     type=click.Choice(["restore", "keep"]),
-    help="If the host's CAs or service account signing key differ from the backup: restore the saved keys and control-plane flags, "
-    "also after the recovery, or keep the current ones. By default, they are restored after a reinstallation and kept after a CA "
-    "rotation; in any other case the command asks.",
+    help="What to do if the host's CAs or service account signing key differ from the backup: restore the saved keys "
+    "and control-plane flags (also possible after the recovery), or keep the current ones. By default, the saved "
+    "keys are restored after a reinstallation and the current keys are kept after a CA rotation; otherwise, the "
+    "command prompts.",
 )
-@switch_option("--skip-hash-check", help="Do not compare the SHA-256; needed for a bare `member/snap/db`.")
+@switch_option("--skip-hash-check", help="Skip the SHA-256 check. Required for a bare `member/snap/db` file.")
 @switch_option(
     "--skip-preflight",
-    help="Continue although the control plane may not start again, because of an image, the container runtime, the kubelet, "
-    "a setting, a certificate or a missing encryption key. With --statefulset: you have paused the operator, Argo CD or Flux.",
+    help="Continue even if the control plane may fail to restart because of a problem with an image, the container "
+    "runtime, the kubelet, a setting, a certificate or a missing encryption key. With --statefulset: confirm that "
+    "you have paused the operator, Argo CD or Flux.",
 )
 @source_options
 @click.argument("argument", metavar="[SOURCE]", required=False)
 def command(
     call: Call, *, host_names: str | None, statefulset: Target | None, plan_only: bool, sources: Sources, **options: Any
 ) -> int | None:
-    """Restore the control plane of this host, whose etcd is a static pod (kubeadm), a systemd unit, a container or a part of k0s.
+    """Recover the control plane on this host. etcd can run as a static pod (kubeadm), a systemd unit, a container or part of k0s.
 
-    Without options, the host joins the other members if they serve its data. Otherwise the command chooses the best of these
-    sources: etcd's data directory, a backup plus the later writes from etcd's
-    write-ahead log, a repository in backstay.toml, a snapshot file, or a salvage. If none of them contains all others, it asks.
-    The plan shows what would be lost. To choose the source yourself, name it as SOURCE or with --from, or use --at.
-    On a new host, --from REPO also installs the certificates and manifests, if the backup has them; so does --join URL --from REPO.
+    Without options, the host joins the other members if they are healthy and already have its data. Otherwise, the command selects
+    the best available source: the etcd data directory, a backup plus later writes from etcd's write-ahead log, a repository in
+    backstay.toml, a snapshot file or salvaged data. If no single source contains all of the data, it asks you to choose. The plan
+    shows what would be lost. To select the source yourself, specify it as SOURCE or with --from, or use --at. On a new host,
+    --from REPO and --join URL --from REPO also install the certificates and manifests if the backup contains them.
 
-    The command stops the API server, the controllers and etcd, and restores the data into a new directory beside the old data.
-    If this host has an etcd program, the command verifies the restored data with it. Then the command moves the old data aside,
-    starts everything again, waits for the API server, and makes a backup.
-    With --hosts, it compares the data of all hosts, and repairs the whole cluster. --statefulset does that for pods.
-    Without ssh, recover one host first. Its report ends with the
-    --join command for the others. --join also repairs one broken or emptied member of a running cluster. The old data is kept.
-    After an interruption, --resume finishes the recovery and --rollback undoes it.
+    The command stops the API server, the controllers and etcd, then restores the data into a new directory next to the old one. If
+    this host has an etcd binary, it is used to verify the restored data. The command then moves the old data aside without
+    deleting it, restarts all components, waits for the API server and takes a backup. After an interruption, use --resume to
+    finish the recovery or --rollback to undo it.
 
-    If you have started `backstay serve` or a single etcd by hand, the command needs no root. It prepares the data directory while
-    that etcd is stopped, and prints the command that starts it.
+    With --hosts, the command compares the data on all hosts and recovers the entire cluster; --statefulset does the same for pods.
+    Without SSH access, recover one host first, then run the --join command from the end of its report on the other hosts. --join
+    also replaces a single failed or wiped member of a running cluster.
 
-    If the cluster runs and only some objects are gone, use `backstay kube restore`: it keeps all later changes.
+    If you started `backstay serve` or a single etcd manually, root privileges are not required. The command prepares the data
+    directory while that etcd is stopped and prints the command to start it.
+
+    If the cluster is running and only some objects were deleted, use `backstay kube restore`, which keeps all later changes.
     """
     keep_small_blocks()
     call.dry_run = call.dry_run or plan_only
@@ -282,7 +272,7 @@ def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> 
             case Look():
                 _look(call, here)
             case StandBy() if distribution_of(found) is Distribution.K0S:
-                raise needs_all_controllers("--stand-by and --leave do not work with k0s")
+                raise needs_all_controllers("--stand-by and --leave are not supported with k0s")
             case StandBy(leaving, founder):
                 conversation.stand_by(leaving, founder, request.answers)
     return None
@@ -315,8 +305,8 @@ def _look(call: Call, here: RecoveryHost) -> None:
     if line.state == RUNNING:
         call.reporting.note(
             advice(
-                "backstay could not check the data of this host, because etcd is running; "
-                "`sudo backstay recover --stand-by` stops the control plane of this host, and checks the data"
+                "could not check the data on this host because etcd is running; run `sudo backstay recover "
+                "--stand-by` to stop this host's control plane and check the data"
             )
         )
 

@@ -24,7 +24,7 @@ from backstay.recover.join.decision import printed_join_warnings
 from backstay.repository.points.companions import CompanionFile
 from backstay.telemetry import Progress
 
-SEVERAL = "this cluster has several controllers of k0s, and one of them cannot recover it alone"
+SEVERAL = "this k0s cluster has multiple controllers and cannot be recovered from a single one"
 
 
 def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, applies: bool, is_join: bool) -> bool:
@@ -33,13 +33,15 @@ def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, a
     Scripts for earlier releases expect the printed steps. So it does that unasked only for a person at a terminal.
     """
     why = (
-        why_k0s_needs_steps(here.discover()) if distribution is Distribution.K0S else "it has its own restore commands"
+        why_k0s_needs_steps(here.discover())
+        if distribution is Distribution.K0S
+        else "it must be restored with the distribution's commands"
     )
     if why and applies:
         raise errors.LayoutUnsupported(
-            f"{distribution.title} cannot be stopped and started from here",
+            f"backstay cannot stop and start {distribution.title} on this host",
             why=why,
-            next_step="leave out --apply: backstay then prepares the recovery, and prints the commands",
+            next_step="omit --apply to have backstay prepare the recovery and print the commands",
         )
     if why:
         return False
@@ -48,11 +50,11 @@ def carries_out(call: Call, here: RecoveryHost, distribution: Distribution, *, a
     if is_join or len(names) > 1:
         if applies:
             raise needs_all_controllers(SEVERAL, names)
-        call.reporting.note(f"instead of the steps below, one command does it all: `{_for_all_hosts(names)}`")
+        call.reporting.note(f"you can replace all of the steps below with one command: `{_for_all_hosts(names)}`")
         return False
     if applies or (not call.yes and call.output is Format.TABLE and sys.stdin.isatty() and sys.stdout.isatty()):
         return True
-    call.reporting.note("with --apply, backstay carries out this recovery itself, instead of printing the steps of k0s")
+    call.reporting.note("add --apply to have backstay perform this recovery instead of printing the k0s commands")
     return False
 
 
@@ -61,7 +63,7 @@ def needs_all_controllers(what: str, names: Sequence[str] = ()) -> errors.Backst
     return errors.LayoutUnsupported(
         what,
         next_step=advice(
-            "run `{}` with all controllers; or, to get the commands of k0s, `sudo backstay recover --for k0s`",
+            "run `{}` listing all controllers, or run `sudo backstay recover --for k0s` to print the k0s commands",
             _for_all_hosts(names),
         ),
     )
@@ -101,12 +103,12 @@ def prepare_join(call: Call, distribution: Distribution, url: str, here: Recover
     if way.settings is not None and way.lines:
         rows += [("Settings", way.settings), *(("Would add" if call.dry_run else "Added", line) for line in way.lines)]
         if not call.dry_run:
-            call.confirm(f"Write {' and '.join(f'`{line}`' for line in way.lines)} into {way.settings}?")
+            call.confirm(f"Add {' and '.join(f'`{line}`' for line in way.lines)} to {way.settings}?")
             rewrite(disk, way.settings, way.content.encode(), mode=0o600)
     result = {
         "distribution": distribution.value,
         "settings": str(way.settings or ""),
-        "line": way.lines[0] if way.lines else "it already has `server:`" if way.settings else "",
+        "line": way.lines[0] if way.lines else "`server:` is already set" if way.settings else "",
         "lines": way.lines,
         "steps": way.steps,
         "notes": (*warnings, *way.notes),
@@ -117,7 +119,7 @@ def prepare_join(call: Call, distribution: Distribution, url: str, here: Recover
 
 def _procedure_text(distribution: Distribution, way: DistributionProcedure, *, dry_run: bool) -> str:
     is_raised = way.revision_after != way.revision_before
-    raised = f"raised to {way.revision_after}" if is_raised else f"which {distribution.title} raises itself"
+    raised = f"bumped to {way.revision_after}" if is_raised else f"which {distribution.title} bumps automatically"
     rows: list[tuple[str, object]] = [
         ("Distribution", distribution.title),
         ("Would write" if dry_run else "Wrote", way.file),
@@ -128,7 +130,7 @@ def _procedure_text(distribution: Distribution, way: DistributionProcedure, *, d
 
 def _text(rows: list[tuple[str, object]], notes: Sequence[str], steps: Sequence[Step], *, dry_run: bool) -> str:
     """Each command has a line of its own, so that it can be copied."""
-    heading = "Nothing was written. The commands would be:" if dry_run else "Now type, in this order:"
+    heading = "Nothing was written. The commands would be:" if dry_run else "Run these commands in order:"
     typed = (
         printable(f"# {number}. {step.where}: {step.what}") + f"\n{step.command}"
         for number, step in enumerate(steps, 1)

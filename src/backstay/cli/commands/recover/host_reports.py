@@ -15,7 +15,7 @@ from backstay.remote.recovery.plan import Action, ClusterPlan, PlannedSource
 _ACTIONS = {
     Action.KEEP: "keeps running",
     Action.BOOTSTRAP: "creates the new cluster",
-    Action.JOIN: "joins, and copies the data",
+    Action.JOIN: "joins and replicates data",
     Action.RESTART_API_SERVER: "restarts its API server",
 }
 
@@ -38,9 +38,9 @@ def plan_text(plan: ClusterPlan, *, in_full: bool) -> str:
 
 
 def _bootstrap_rows(plan: ClusterPlan, source: PlannedSource) -> list[tuple[str, object]]:
-    restarts = "etcd on all hosts, with their control planes"
+    restarts = "etcd and the control plane on all hosts"
     if plan.scaled:
-        restarts = f"all pods: {plan.scaled} is scaled to 0, and grows back as the members join"
+        restarts = f"all pods: {plan.scaled} is scaled to 0, then back up as the members join"
     return [
         reports.restores_row(source.row, source.missing_keys, host=_hosts(plan, Action.BOOTSTRAP)),
         reports.loses_row(
@@ -51,7 +51,7 @@ def _bootstrap_rows(plan: ClusterPlan, source: PlannedSource) -> list[tuple[str,
         ),
         *reports.pki_rows(plan.pki),
         ("Restarts", restarts),
-        ("Old data", "whatever a member still has is kept beside its new data"),
+        ("Old data", "kept next to the new data on each member"),
     ]
 
 
@@ -61,26 +61,29 @@ def _join_rows(plan: ClusterPlan) -> list[tuple[str, object]]:
     if joining := _hosts(plan, Action.JOIN):
         return [
             *rows,
-            ("Restarts", f"etcd on {joining}, with any control plane there"),
-            ("Old data", f"whatever is left on {joining} is kept"),
+            ("Restarts", f"etcd and any control-plane components on {joining}"),
+            ("Old data", f"any existing data on {joining} is kept"),
         ]
     return [*rows, ("Restarts", "nothing")]
 
 
 def _steps(plan: ClusterPlan) -> Iterator[str]:
     if plan.source is not None:
-        yield "stop all members, and the API servers on their hosts"
+        yield "stop all members and the API servers on their hosts"
         if plan.pki is PkiAction.RESTORE:
-            yield "on each host with other CAs, restore the saved CAs, certificates, kubeconfigs and flags, and restart the kubelet"
+            yield (
+                "on each host whose CAs differ, restore the saved CAs, certificates, kubeconfigs and flags, then "
+                "restart the kubelet"
+            )
         yield (
             f"on {_hosts(plan, Action.BOOTSTRAP)}, restore {plan.source.row.name} (revision {plan.source.revision}), "
-            "verify the result, and start a new cluster on it"
+            "verify the result and start a new cluster from it"
         )
     for member in plan.removed:
-        yield f"remove the member {member.name} ({member.id})"
+        yield f"remove member {member.name} ({member.id})"
     for host in plan.doing(Action.JOIN):
-        yield f"on {host.host}, move the old data aside, join as a learner, compare the data, and become a voter"
-    yield "make a backup, if the hosts have scheduled ones"
+        yield f"on {host.host}, move the old data aside, join as a learner, verify the data and promote to a voting member"
+    yield "take a backup if the hosts have scheduled backups"
 
 
 def _hosts(plan: ClusterPlan, action: Action) -> str:
@@ -128,7 +131,7 @@ def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss], *, has
     return pairs(
         [
             ("Undoes", f"{reports.recovery_title(plan.id)} on {hosts}"),
-            ("Steps", "stop the recovered members, then start each host with its old data"),
+            ("Steps", "stop the recovered members, then restart each host with its old data"),
             *loss_rows(losses),
             *key_rows(plan.notices, plan.unreadable, has_restored_pki=has_restored_pki),
         ]
@@ -138,5 +141,5 @@ def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss], *, has
 def rollback_text(report: ClusterRollback) -> str:
     """The report of a rollback."""
     kept = [("Kept", f"{path} on {host}") for host, paths in report.kept.items() for path in paths]
-    state = ("State", "as before the recovery: a host whose data was damaged or missing does not serve")
+    state = ("State", "as before the recovery; hosts whose data was corrupt or missing are still down")
     return pairs([("Rolled back", f"{reports.recovery_title(report.id)} on {', '.join(report.kept)}"), *kept, state])

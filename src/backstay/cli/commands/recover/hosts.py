@@ -70,7 +70,7 @@ def replace_member(
         plan = replacement.plan()
         if not show_plan(call, progress, plan, lambda: _plan_text(plan)):
             return ExitStatus.OK
-        call.confirm("Do this now?")
+        call.confirm("Proceed?")
         with outliving_the_terminal():
             report = replacement.carry_out(plan)
     doctor = suggest(OWN, "backstay doctor {}", target.option)
@@ -79,28 +79,35 @@ def replace_member(
 
 def _plan_text(plan: ReplacementPlan) -> str:
     if plan.serves:
-        return paragraph(f"{plan.pod} serves again. {plan.statefulset} gets its template and its updateStrategy back.")
+        return paragraph(
+            f"{plan.pod} is healthy again. The original template and updateStrategy of {plan.statefulset} will be restored."
+        )
     if plan.is_copying:
-        return paragraph(f"{plan.pod} is copying the data. It gets its vote when it has all, and no pod is deleted.")
+        return paragraph(
+            f"{plan.pod} is replicating the data and will be promoted to a voting member once it has caught up. No "
+            "pods will be deleted."
+        )
     rows = (
-        ("Replaces", f"the member {plan.member}, which copies the data of {', '.join(plan.others)}"),
-        ("Deletes", f"the pod {plan.pod}, with what is in its emptyDir or its container"),
-        ("Changes", f"the template and the updateStrategy of {plan.statefulset}, and puts both back"),
-        ("Restarts", "no other pod"),
+        ("Replaces", f"member {plan.member}, which will replicate from {', '.join(plan.others)}"),
+        ("Deletes", f"pod {plan.pod}, including the data in its emptyDir or container"),
+        ("Changes", f"the template and updateStrategy of {plan.statefulset} (both are restored afterwards)"),
+        ("Restarts", "no other pods"),
         ("Loses", "nothing"),
     )
-    return f"The data of {plan.pod} has ended with its pod. All other members serve.\n\n{pairs(rows)}"
+    return f"The data of {plan.pod} was lost with its pod. All other members are healthy.\n\n{pairs(rows)}"
 
 
 def _report_text(plan: ReplacementPlan, report: ReplacementReport) -> str:
-    lines = [f"Replaced: {plan.member} has copied the data, and votes again."]
+    lines = [f"Replaced: {plan.member} has replicated the data and is a voting member again."]
     if report.outdated:
         lines.append(
-            f"The updateStrategy of {plan.statefulset} stays OnDelete: a rolling update would now delete "
-            f"{', '.join(report.outdated)}, with their data. To update them, delete one pod at a time, and run this command "
-            "after each."
+            f"The updateStrategy of {plan.statefulset} remains OnDelete because a rolling update would now delete "
+            f"{', '.join(report.outdated)} and their data. To update them, delete one pod at a time and run this "
+            "command after each deletion."
         )
-    lines.append("The data still ends with each pod. Keep backups, and move it to claims.")
+    lines.append(
+        "Each pod's data is still lost when the pod is deleted. Keep taking backups, and move the data to PVCs."
+    )
     return "\n".join(map(paragraph, lines))
 
 
@@ -111,7 +118,7 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
     options = parse_request(**given)
     wanted = SourceOptions(options.source.text, options.source.sources.at, options.source.rolls_forward)
     if wanted.text.rpartition(":")[2] == LIVE:
-        raise errors.Usage(f"--from live cannot be used with {way}", next_step="save a snapshot, and name that file")
+        raise errors.Usage(f"--from live cannot be used with {way}", next_step="save a snapshot and specify that file")
     if isinstance(where, Target) and not (wanted.text or wanted.at or options.answers.gone):
         with open_statefulset(where, call.environment) as statefulset:
             if statefulset.replicas and (pod := pod_to_replace(statefulset)):
@@ -124,7 +131,7 @@ def recover_hosts(call: Call, where: str | Target, given: Mapping[str, Any]) -> 
 def _refuse_rollback_of_replacement(options: RecoverRequest) -> None:
     if isinstance(options.mode, Rollback):
         raise errors.Usage(
-            "a member whose data has ended with its pod has nothing to roll back to", next_step="leave out --rollback"
+            "this member's data was lost with its pod, so there is nothing to roll back to", next_step="omit --rollback"
         )
 
 
@@ -207,9 +214,10 @@ def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
         call.confirm(question("Recover", in_full=wants_details(call)))
         return
     is_asked = not cluster_name and sys.stdin.isatty()
-    if not is_asked or ask_for_name(call, f"give up the data of {', '.join(guarded)}", guarded[0]) not in names:
+    if not is_asked or ask_for_name(call, f"discard the data on {', '.join(guarded)}", guarded[0]) not in names:
         raise errors.ClusterHealthy(
-            f"nothing was changed, because the plan gives up data that is served or has later writes, on {', '.join(guarded)}",
+            f"nothing was changed because the plan would discard data on {', '.join(guarded)} that is in use or "
+            "contains later writes",
             next_step=f"to replace it anyway, add {fragment('--cluster-name {}', guarded[0])}",
         )
 

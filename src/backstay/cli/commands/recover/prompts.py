@@ -82,7 +82,7 @@ class Conversation:
             return self._bootstrap(options, replace(request, defers=True), program)
         except BackupUnreadable as unreadable:
             self.progress.finish()
-            self.call.reporting.warn(f"{unreadable}; nothing was changed, and backstay plans again")
+            self.call.reporting.warn(f"{unreadable}; nothing was changed, and backstay will create a new plan")
             return self._bootstrap(options, request, program)
 
     def _bootstrap(self, asked: RecoverOptions, request: SourceRequest, program: Path | None) -> int:
@@ -150,7 +150,7 @@ class Conversation:
     def show_open_recovery(self) -> None:
         """The dry run of --resume."""
         if (stopped := self.recovery.stopped()) is None:
-            raise errors.RecoveryAbsent("this host has no recovery to resume")
+            raise errors.RecoveryAbsent("there is no recovery to resume on this host")
         show_plan(self.call, self.progress, {"id": stopped.id}, lambda: f"resume {texts.recovery_title(stopped.id)}")
 
     def watch(self) -> bool:
@@ -167,11 +167,11 @@ class Conversation:
         plan, facts = plan_stop(self.here, leaving, founder, answers)
         if isinstance(plan, LeavePlan):
             if show_plan(self.call, self.progress, plan, lambda: texts.leave_plan_text(plan)):
-                self.call.confirm("Do this now?")
+                self.call.confirm("Proceed?")
                 self.carry_out(lambda: leave(plan, facts.etcd.credentials, self.call.clock))
                 self.recovery.give_up(plan.name)
         elif show_plan(self.call, self.progress, plan, lambda: texts.stand_by_plan_text(plan)):
-            self.call.confirm("Do this now?")
+            self.call.confirm("Proceed?")
             self.carry_out(lambda: self.recovery.stand_by(plan, answers))
 
     def carry_out(self, work: Callable[[], Any], problem: str = "") -> int:
@@ -227,7 +227,7 @@ def confirm_and_restore_pki(
     """The dialogue that only brings the saved keys back. Returns the exit status."""
     if not show_plan(call, progress, plan, partial(texts.pki_plan_text, plan)):
         return ExitStatus.OK
-    call.confirm("Put the saved keys in place?")
+    call.confirm("Restore the saved keys?")
     with outliving_the_terminal():
         report = work()
         progress.finish()
@@ -239,7 +239,7 @@ def show_plan(call: Call, progress: Progress, plan: Any, text: Callable[[], str]
     """Show the plan, whose `text` may have a heading of its own. Returns whether to carry it out."""
     progress.finish()
     if call.dry_run:
-        hint = "\n\n-v shows the steps." if has_heading and not wants_details(call) else ""
+        hint = "\n\nUse -v to show the steps." if has_heading and not wants_details(call) else ""
         call.show(plan, lambda: f"Plan (nothing was changed)\n\n{text()}{hint}")
     elif not call.yes or not call.reporting.quiet:
         show_text(lambda: f"{text()}\n" if has_heading else f"Plan\n\n{text()}\n", err=True)
@@ -257,7 +257,7 @@ def confirm_unreadable(call: Call, unreadable: Sequence[str], *, skip: bool) -> 
     """Raise `StartPrevented` unless a person accepts the `unreadable` values. --yes does not: a running cluster would stop."""
     if not unreadable or skip:
         return
-    question = "The API server may not become ready with unreadable objects. Continue?"
+    question = "The API server may not become ready because some objects are unreadable. Continue?"
     if not has_person(call) or not click.confirm(question, err=True):
         raise unreadable_error(unreadable)
 
@@ -270,10 +270,12 @@ def ask_for_source(call: Call, progress: Progress, sources: Sequence[str]) -> in
 
     def text() -> str:
         lines = (paragraph(f"  {number}. {printable(line)}", indent="     ") for number, line in enumerate(sources, 1))
-        return "\n".join(["No source has all data of the others:", "", *lines, ""])
+        return "\n".join(["No single source contains all of the data:", "", *lines, ""])
 
     show_text(text, err=True)
-    answer: int = click.prompt("Recover from which one? (0 to stop)", type=click.IntRange(0, len(sources)), err=True)
+    answer: int = click.prompt(
+        "Select the source to recover from (0 to cancel)", type=click.IntRange(0, len(sources)), err=True
+    )
     return answer - 1 if answer else None
 
 
@@ -284,7 +286,7 @@ def ask_for_pki(call: Call, progress: Progress, doubt: str) -> PkiWish:
     progress.finish()
     show_text(partial(texts.pki_question_text, doubt), err=True)
     choices = click.Choice([PkiWish.RESTORE.value, PkiWish.KEEP.value])
-    return PkiWish(click.prompt("Which keys?", type=choices, err=True))
+    return PkiWish(click.prompt("Restore the saved keys or keep the current ones?", type=choices, err=True))
 
 
 def _text_of(report: Any, *, in_full: bool) -> str:

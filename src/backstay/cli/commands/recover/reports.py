@@ -38,12 +38,12 @@ from backstay.text.values import span_text
 
 _LONGEST_QUESTION = 72
 _PKI = {
-    PkiAction.RESTORE: "the saved CAs, service account key and flags are restored, so that the nodes can connect again "
-    "(--pki keep opts out)",
-    PkiAction.KEEP: "the current CA and service account key stay, which locks out the nodes and users of the saved cluster "
-    "(--pki restore restores the saved ones)",
-    PkiAction.KEEP_ROTATED: "the CA or the service account key was rotated after this backup, so the current keys stay "
-    "(--pki restore restores the saved ones)",
+    PkiAction.RESTORE: "the saved CAs, service account key and flags are restored so that the nodes can reconnect (use --pki keep "
+    "to opt out)",
+    PkiAction.KEEP: "the current CA and service account key are kept, which locks out the backed-up cluster's nodes and users "
+    "(use --pki restore to restore the saved keys)",
+    PkiAction.KEEP_ROTATED: "the current keys are kept because the CA or service account key was rotated after this backup "
+    "(use --pki restore to restore the saved keys)",
     PkiAction.ASK: "differ from the backup, so you must choose --pki restore or --pki keep",
 }
 _PKI_RESTORED = "the saved CAs, service account key and flags are restored"
@@ -52,17 +52,17 @@ _PKI_RESTORED = "the saved CAs, service account key and flags are restored"
 def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
     """The plan to create a cluster on this host."""
     owner, row = plan.owner, plan.sources[0]
-    basis = ", by the last drill" if plan.is_timed_by_drill else ""
+    basis = ", based on the last restore test" if plan.is_timed_by_drill else ""
     exact: list[tuple[str, object]] = [
         ("Cluster", f"{plan.cluster_name} at {plan.client_url}"),
         ("Reads", plan.source),
-        ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
+        ("Revision", f"{plan.revision_before}, bumped to {plan.revision_after}"),
         ("Data", f"{plan.data_directory}, owner {owner.uid}:{owner.gid}, mode {owner.mode:04o}"),
         ("Takes", f"{plan.seconds:.1f} s{basis}"),
     ]
     details = [
         _steps(plan.steps),
-        f"Changed in the data:\n{bullets(plan.changes)}",
+        f"Changes to the data:\n{bullets(plan.changes)}",
         pairs(exact),
         *runners_up(plan.sources),
     ]
@@ -73,7 +73,9 @@ def plan_text(plan: RecoverPlan, *, in_full: bool) -> str:
         *_effects(plan),
     ]
     if plan.expected:
-        rows.append(("Then", f"{', '.join(host.name for host in plan.expected)} must join, as the report will say"))
+        rows.append(
+            ("Then", f"{', '.join(host.name for host in plan.expected)} must join; the report shows the command")
+        )
     return plan_screen(plan, plan.situation, details, [pairs(rows)], in_full=in_full)
 
 
@@ -93,13 +95,13 @@ def _capitalized(sentence: str) -> str:
 
 def question(verb: str, other_sources: int = 0, *, in_full: bool) -> str:
     """The question below a plan. It says what -v would add."""
-    others = f", and {counted(other_sources, 'other source')}" if other_sources else ""
+    others = f" and {counted(other_sources, 'other source')}" if other_sources else ""
     return f"{verb}?" if in_full else f"{verb}? (-v shows the steps{others})"
 
 
 def name_question(verb: str, name: str, *, in_full: bool) -> str:
     """The question below a plan that gives up the data of a running member."""
-    text = f"To {verb[0].lower()}{verb[1:]}, type the name of the member, {name}"
+    text = f"To {verb[0].lower()}{verb[1:]}, type the member name {name}"
     with_hint = f"{text} (-v shows the steps)"
     return text if in_full or len(with_hint) > _LONGEST_QUESTION else with_hint
 
@@ -111,7 +113,7 @@ def restores_row(row: SourceRow, missing: int | None, *, own: str = "", host: st
         parts.append(f"on {host}")
     if row.keys is not None:
         parts.append(counted(row.keys, "key"))
-    lacks = f"; it lacks {counted(missing, 'key')} of the newest backup" if missing else ""
+    lacks = f"; missing {counted(missing, 'key')} from the latest backup" if missing else ""
     return "Restores", ", ".join(parts) + lacks
 
 
@@ -120,7 +122,7 @@ def loses_row(row: SourceRow, why_incomplete: str, *, adopts_log: bool, is_reins
     if not why_incomplete:
         return "Loses", "nothing"
     lost = loss_text(row, why_incomplete if adopts_log else "")
-    return "Loses", f"{lost}, and the new cluster" if is_reinstalled else lost
+    return "Loses", f"{lost}, plus the new cluster's data" if is_reinstalled else lost
 
 
 def pki_rows(pki: PkiAction) -> list[tuple[str, object]]:
@@ -137,10 +139,10 @@ def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
     restart = f"{what}, for about {counted(max(1, round(plan.seconds)), 'second')}"
     return [
         *unreadable_rows(plan.unreadable),
-        ("Restarts", "nothing; you start etcd afterwards" if plan.start_command else restart),
+        ("Restarts", "nothing; start etcd manually afterwards" if plan.start_command else restart),
         (
             "Old data",
-            f"kept as {kept}" if plan.has_database else "no database is left; any other files of etcd are moved aside",
+            f"kept as {kept}" if plan.has_database else "no database remains; any other etcd files are moved aside",
         ),
     ]
 
@@ -164,8 +166,8 @@ def source_title(row: SourceRow, own: str = "") -> str:
     )
     if not row.added_log:
         return backup
-    log = "etcd's log" if row.added_log == own else f"the log of {row.added_log}"
-    return f"{backup}, and {log} since then"
+    log = "etcd's WAL" if row.added_log == own else f"the WAL in {row.added_log}"
+    return f"{backup} plus later writes from {log}"
 
 
 def runners_up(rows: Sequence[SourceRow]) -> list[str]:
@@ -188,7 +190,7 @@ def runners_up(rows: Sequence[SourceRow]) -> list[str]:
 def source_text(choice: SourceChoice, *, in_full: bool) -> str:
     """The chosen source, for a distribution that restores the data itself."""
     row = choice.rows[0]
-    lost = "nothing that this member has acknowledged"
+    lost = "no writes acknowledged by this member"
     if choice.why_incomplete:
         lost = loss_text(row, choice.why_incomplete if choice.local.files is not None else "")
     warnings = [notice for notice in choice.notices if not isinstance(notice, Routine)]
@@ -202,8 +204,8 @@ def loss_text(row: SourceRow, why_incomplete: str) -> str:
     if row.lost_revisions is not None:
         return f"{_lost(row)}, written after {when}" if row.lost_seconds is None and when else _lost(row)
     if why_incomplete:
-        return f"{_lost(row)}, because {why_incomplete}" + (f"; the source has the data of {when}" if when else "")
-    return f"everything that was written after {when or 'this state'}"
+        return f"{_lost(row)}, because {why_incomplete}" + (f"; the source contains data as of {when}" if when else "")
+    return f"all writes after {when or 'this restore point'}"
 
 
 def _lost(row: SourceRow, otherwise: str = "unknown") -> str:
@@ -234,28 +236,28 @@ def join_plan_text(plan: JoinPlan, *, in_full: bool) -> str:
     ]
     rows = [*join_rows(plan.voters, [plan.cluster_name] if plan.may_lose_writes else []), *_effects(plan)]
     if plan.replaced_name not in ("", plan.cluster_name):
-        rows.append(("Removes", f"the member {plan.replaced_name}"))
+        rows.append(("Removes", f"member {plan.replaced_name}"))
     return plan_screen(plan, plan.situation, [_steps(plan.steps), pairs(exact)], [pairs(rows)], in_full=in_full)
 
 
 def join_rows(kept: Sequence[str], losing: Sequence[str]) -> list[tuple[str, object]]:
     """The first rows of a plan in which the `kept` members go on serving. The `losing` ones may have writes of their own."""
-    lost = f"any writes that are only on {', '.join(losing)}" if losing else "nothing that the cluster has acknowledged"
+    lost = f"any writes that exist only on {', '.join(losing)}" if losing else "no writes acknowledged by the cluster"
     return [
-        ("Restores", f"all keys of the cluster that serves on {', '.join(kept)}"),
+        ("Restores", f"all keys from the cluster running on {', '.join(kept)}"),
         ("Loses", lost),
     ]
 
 
 def leave_plan_text(plan: LeavePlan) -> str:
     """The plan to remove a member, for people."""
-    summary = pairs([("Leaves", plan.name), ("Remain", ", ".join(plan.remaining))])
+    summary = pairs([("Removes", plan.name), ("Remaining", ", ".join(plan.remaining))])
     return "\n\n".join([*notes(plan.notices), summary])
 
 
 def leave_text(report: LeaveReport) -> str:
     """The report of a removed member, for people."""
-    return pairs([("Left", report.name), ("Remain", ", ".join(report.remaining))])
+    return pairs([("Removed", report.name), ("Remaining", ", ".join(report.remaining))])
 
 
 def stand_by_plan_text(plan: StandByPlan) -> str:
@@ -286,11 +288,11 @@ def shown_notes(report: RecoverReport | JoinReport, *, in_full: bool) -> list[st
 def report_details(report: RecoverReport) -> list[str]:
     """The paragraphs that -v adds: the seconds of each step, the keys of each resource, and the proof."""
     who = "a real etcd" if report.proven_by.startswith("etcd") or not report.proven_by else report.proven_by
-    proof = f"a drill with {who}" if report.proof == "quarantine" else "the hashes of the files, without a drill"
+    proof = f"a restore test with {who}" if report.proof == "quarantine" else "file checksums only (no restore test)"
     rows = [
         ("Read", report.snapshot),
         ("Revision", f"{report.revision_before} in the restored data, {report.revision_after} now"),
-        ("Proven by", proof),
+        ("Verified by", proof),
         ("Ready after", f"{report.seconds_to_ready:.1f} s"),
         ("Journal", report.journal),
     ]
@@ -318,7 +320,7 @@ def backup_rows(backups: Sequence[str], *, in_full: bool) -> list[tuple[str, obj
 
 
 def _kept_rows(kept: Sequence[str]) -> list[tuple[str, object]]:
-    return [("Old data", f"{', '.join(kept)} (remove it later)")] if kept else []
+    return [("Old data", f"{', '.join(kept)} (delete it later)")] if kept else []
 
 
 def reminders(lines: Sequence[str]) -> list[str]:
@@ -343,7 +345,9 @@ def join_text(report: JoinReport, *, in_full: bool) -> str:
 def members_row(report: JoinReport) -> tuple[str, object]:
     """The members after a join, and whether they were compared."""
     names = ", ".join(sorted(member["name"] or member["id"] for member in report.members))
-    compared = "with the same data" if report.hash is not None else "not compared, because etcd requires a user"
+    compared = (
+        "all with the same data" if report.hash is not None else "not compared because etcd requires authentication"
+    )
     return "Members", f"{names}, {compared}"
 
 
@@ -351,7 +355,7 @@ def join_details(report: JoinReport) -> list[str]:
     """The paragraphs that -v adds: ids, seconds and the hash."""
     members = [(member["name"], member["role"], member["id"], member["url"]) for member in report.members]
     rows = [
-        ("Voter after", f"{report.seconds_to_voter:.1f} s"),
+        ("Promoted after", f"{report.seconds_to_voter:.1f} s"),
         ("Ready after", f"{report.seconds_to_ready:.1f} s"),
         *([("Checksum", f"{report.hash} at revision {report.revision}")] if report.hash is not None else []),
         ("Journal", report.journal),
@@ -361,16 +365,17 @@ def join_details(report: JoinReport) -> list[str]:
 
 def stand_by_text(report: StandByReport, *, in_full: bool) -> str:
     """The stopped parts, and the line for the host that recovers the cluster."""
-    rows = [("Stands by", report.host)]
+    rows = [("On standby", report.host)]
     if in_full:
-        rows += [("Manifests", f"wait in {report.aside}"), ("Journal", report.journal)]
+        rows += [("Manifests", f"moved to {report.aside}"), ("Journal", report.journal)]
     seen = options("--seen", [report.survivor])
     if report.founder == report.host:
         return (
-            f"{pairs(rows)}\n\nNow create the new cluster here: run `sudo backstay recover`, and add the --seen option that each "
-            f"other host printed. For `backstay doctor` on another host, this one has:\n {seen}"
+            f"{pairs(rows)}\n\nNow create the new cluster here: run `sudo backstay recover` with the --seen option "
+            "printed by each of the other hosts. To run `backstay doctor` on another host, use this host's option:\n "
+            f"{seen}"
         )
-    where = "On the host that recovers the cluster,"
+    where = "On the host that will recover the cluster,"
     if report.founder:
         where = f"On {report.founder}, within {VALID_SECONDS // 60} minutes,"
     return f"{pairs(rows)}\n\n{where} run `sudo backstay recover` with this option:\n {seen}"
@@ -380,15 +385,15 @@ def lost_text(report: RecoverReport, *, in_full: bool) -> str:
     """How much a recovery has lost."""
     loss = report.loss
     if report.lost_nothing:
-        lost = "nothing. Every acknowledged write is back."
+        lost = "nothing. All acknowledged writes were recovered."
     elif not loss.why_unknown:
-        lost = f"{counted(loss.revisions, 'revision')}, as the old data shows"
+        lost = f"{counted(loss.revisions, 'revision')}, according to the old data"
     elif report.lost_revisions is not None:
-        lost = f"{_amounts(report.lost_seconds, report.lost_revisions)}, as the log of the member shows"
+        lost = f"{_amounts(report.lost_seconds, report.lost_revisions)}, according to the member's WAL"
     elif report.why_incomplete:
-        lost = f"unknown, because {report.why_incomplete}"
+        lost = f"unknown because {report.why_incomplete}"
     else:
-        lost = loss_text(report.source, "") if report.source is not None else "everything after this source"
+        lost = loss_text(report.source, "") if report.source is not None else "all writes made after this source"
         lost += f". The old data could not be compared: {loss.why_unknown}" if in_full else ""
     lines = [paragraph(f"Lost: {printable(lost)}")]
     if not in_full:
@@ -403,9 +408,9 @@ def _changed_keys(report: RecoverReport) -> list[tuple[str, Keys]]:
     if report.lost_nothing or loss.why_unknown:
         return []
     return [
-        ("created, now gone", loss.created),
-        ("changed, now older", loss.changed),
-        ("deleted, now back", loss.deleted),
+        ("created (now removed)", loss.created),
+        ("changed (now reverted)", loss.changed),
+        ("deleted (now restored)", loss.deleted),
     ]
 
 
@@ -425,16 +430,16 @@ def lost_keys(report: RecoverReport) -> list[str]:
 def recovery_title(identifier: str) -> str:
     """A recovery as people say it. Its id is its time."""
     began = datetime.strptime(identifier, ID_FORMAT).replace(tzinfo=UTC)
-    return f"the recovery of {moment(began, seconds=True)}"
+    return f"the recovery started at {moment(began, seconds=True)}"
 
 
 def pki_plan_text(plan: PkiPlan) -> str:
     """The plan that only brings the saved keys back."""
     rows = [
-        ("Keys", f"{_PKI_RESTORED}, so that the nodes can connect again"),
-        ("Locks out", "whoever has got a certificate or token since the new installation"),
+        ("Keys", f"{_PKI_RESTORED} so that the nodes can reconnect"),
+        ("Locks out", "clients with a certificate or token issued since the reinstallation"),
         ("Restarts", f"etcd, the control plane and the kubelet on {', '.join(plan.hosts)}"),
-        ("Data", "stays as it is; --rollback undoes the keys with the whole recovery"),
+        ("Data", "unchanged; --rollback reverts the keys along with the entire recovery"),
     ]
     return "\n\n".join([*notes(plan.omissions), pairs(rows)])
 
@@ -445,8 +450,11 @@ def pki_question_text(doubt: str) -> str:
         printable(f"The CA or the service account signing key differs from the backup, and {doubt}."), indent=""
     )
     rows = [
-        ("restore", "restore the saved keys and flags, so that the nodes and users of the saved cluster can connect"),
-        ("keep", "keep the current keys, for example because they replaced compromised ones"),
+        (
+            "restore",
+            "restore the saved keys and flags so that the nodes and users of the backed-up cluster can connect",
+        ),
+        ("keep", "keep the current keys, for example if they replaced compromised ones"),
     ]
     return f"{heading}\n\n{pairs(rows)}\n"
 
@@ -467,19 +475,19 @@ def rollback_text(report: RollbackReport, *, in_full: bool) -> str:
         ("Old data", ", ".join(report.restored) or "none"),
     ]
     if report.kept:
-        rows.append(("Kept", f"the data of the recovery, in {', '.join(report.kept)}"))
+        rows.append(("Kept", f"the recovered data, in {', '.join(report.kept)}"))
     started = ", ".join(report.started)
     if report.answers or not started:
         rows.append(("Started", started or "nothing"))
     else:
-        rows.append(("Starting", f"{started}; `{suggest(OWN, 'sudo backstay doctor')}` shows whether they work"))
+        rows.append(("Starting", f"{started}; check their health with `{suggest(OWN, 'sudo backstay doctor')}`"))
     if in_full:
         rows.append(("Journal", report.journal))
     return "\n\n".join([pairs(rows), *reminders(report.notes), *_start_by_hand(report.start_command)])
 
 
 def _start_by_hand(command: str) -> list[str]:
-    return [f"The data is in place. Start etcd as before:\n  {command}"] if command else []
+    return [f"The data has been restored. Start etcd as before:\n  {command}"] if command else []
 
 
 def _steps(steps: Iterable[PlannedStep]) -> str:

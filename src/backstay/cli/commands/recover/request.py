@@ -112,12 +112,16 @@ def parse_request(
         "--lease": lease,
         "--pki": pki,
     }
-    _refuse_strays("--from, or alone", founds, of_new_cluster)
+    _refuse_strays("--from, or with no mode option", founds, of_new_cluster)
     _refuse_strays("--join", join, {"--founder": founder, "--replaces": replaces})
     has_others = founds or stand_by or rollback or resume
-    _refuse_strays("--from, --stand-by, --resume, --rollback, or alone", has_others, {"--seen": seen})
-    _refuse_strays("--from, --join, --stand-by, --resume, --rollback, or alone", has_others or join, {"--gone": gone})
-    _refuse_strays("--stand-by, --from, or alone", stand_by or founds or source, {"--for": whom})
+    _refuse_strays("--from, --stand-by, --resume or --rollback, or with no mode option", has_others, {"--seen": seen})
+    _refuse_strays(
+        "--from, --join, --stand-by, --resume or --rollback, or with no mode option",
+        has_others or join,
+        {"--gone": gone},
+    )
+    _refuse_strays("--stand-by or --from, or with no mode option", stand_by or founds or source, {"--for": whom})
     _refuse_contradictions({"--for": whom, "--apply": applies})
     _refuse_strays("--rollback", rollback, {"--before": before})
 
@@ -172,7 +176,7 @@ def _refuse_empty(given: dict[str, str | None]) -> None:
     """An empty value must not count as a missing option, because `recover` without options replaces the data."""
     if empty := next((name for name, value in given.items() if value == ""), ""):
         raise errors.Usage(
-            f"{empty} is empty", next_step="if a variable should contain its value, check that it is set"
+            f"{empty} is empty", next_step="if the value comes from a shell variable, check that the variable is set"
         )
 
 

@@ -13,12 +13,15 @@ from backstay.recover.rollback import OldData, RollbackLoss, greatest_loss, refu
 def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
     """The writes since the recovery, as a row of a plan."""
     if not losses:
-        return [("Loses", "no write")]
+        return [("Loses", "no writes")]
     loss = greatest_loss(losses)
-    kept = "" if loss.writes == 0 else "; the directory with them is kept"
+    kept = "" if loss.writes == 0 else "; the directory that contains them is kept"
     lost = f"{loss}{kept}"
     if all(one.old_data is not OldData.PRESENT for one in losses):
-        lost = f"all keys on {', '.join(one.member for one in losses)}, which had none before; the directory with them is kept"
+        lost = (
+            f"all keys on {', '.join(one.member for one in losses)}, which had none before the recovery; the "
+            "directory that contains them is kept"
+        )
     return [("Loses", lost)]
 
 
@@ -35,10 +38,10 @@ def key_rows(notices: Sequence[str], unreadable: Sequence[str], *, has_restored_
 def confirm_rollback(call: Call, losses: Sequence[RollbackLoss], cluster_name: str) -> str:
     """Ask once, and return the name of the member that the user has given. Raises `RollbackRefused` and `Interrupted`."""
     if any(loss.needs_name for loss in losses) and not cluster_name and sys.stdin.isatty():
-        question = f"To give up these writes, type the name of the member {greatest_loss(losses).member}"
+        question = f"To discard these writes, type the member name {greatest_loss(losses).member}"
         typed: str = click.prompt(question, default="", show_default=False, err=True)
         refuse_unnamed(losses, typed)
         return typed
     refuse_unnamed(losses, cluster_name)
-    call.confirm("Put the old data back?")
+    call.confirm("Roll back to the old data?")
     return cluster_name

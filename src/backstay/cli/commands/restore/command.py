@@ -57,20 +57,17 @@ lazy from backstay.resolve.decryption_keys import decryption_of
 
 
 @repository_command(
-    examples="""
-    backstay restore /mnt/backups --to restored.db --identity operator.key
-    backstay restore s3://bucket/etcd --to /var/lib/etcd-new/ --at 2026-11-25T00:10 --identity operator.key
-    # one second that `backstay archive` has stored
-    backstay restore /mnt/backups --to restored.db --at 2026-11-25T14:07:11 --identity operator.key
-    # the revision right before the deletion of a key, if a backup has it
-    backstay restore /mnt/backups --to restored.db --at before-delete:/registry/namespaces/shop -i operator.key
-    # a forecast: the restored objects, the time, and what no backup of etcd has
-    backstay restore /mnt/backups --plan --identity operator.key
-    # the certificates, manifests and tokens that were stored with it
-    backstay restore /mnt/backups --companions brought-back/ --identity operator.key
-    # all members of a new cluster, a directory for each
-    backstay restore /mnt/backups -i key --to new --all-members --initial-cluster a=http://a:2380,b=http://b:2380
-    """,
+    examples="\n    backstay restore /mnt/backups --to restored.db --identity operator.key\n    backstay restore "
+    "s3://bucket/etcd --to /var/lib/etcd-new/ --at 2026-11-25T00:10 --identity operator.key\n    # restore to an "
+    "exact second, using the changes stored by `backstay archive`\n    backstay restore /mnt/backups --to restored.db "
+    "--at 2026-11-25T14:07:11 --identity operator.key\n    # restore the revision just before a key was deleted, if a "
+    "backup contains it\n    backstay restore /mnt/backups --to restored.db --at "
+    "before-delete:/registry/namespaces/shop -i operator.key\n    # preview the objects, the restore time and what an "
+    "etcd backup does not include\n    backstay restore /mnt/backups --plan --identity operator.key\n    # restore the "
+    "certificates, manifests and tokens stored with the backup\n    backstay restore /mnt/backups --companions "
+    "brought-back/ --identity operator.key\n    # create a data directory for each member of a new cluster\n    "
+    "backstay restore /mnt/backups -i key --to new --all-members --initial-cluster a=http://a:2380,b=http://b:2380\n  "
+    "  ",
     changes=True,
     reads_backup=True,
 )
@@ -79,31 +76,32 @@ lazy from backstay.resolve.decryption_keys import decryption_of
     "target",
     default="",
     metavar="FILE|DIR/",
-    help="Where to restore: a new snapshot file, or a new data directory if the name ends with / or is default.etcd.",
+    help="The restore target: a new snapshot file, or a new data directory if the name ends with / or is default.etcd.",
 )
 @click.option(
     "--plan",
     "only_plan",
     is_flag=True,
-    help="Restore nothing; show how long a restore takes, which objects the backup has, and what it lacks, such as volumes.",
+    help="Show the estimated restore time, the objects in the backup and what it does not include (such as volumes), "
+    "without restoring.",
 )
 @click.option(
     "--encryption-config",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="With --plan: the EncryptionConfiguration of the API server, to read the objects that it encrypted.",
+    help="With --plan: the API server's EncryptionConfiguration, used to read encrypted objects.",
 )
 @click.option(
     "--companions",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="Restore the certificates and other files of `backup --with-companions` to the new directory DIR; --to is then optional.",
+    help="Restore the control-plane files stored by `backup --with-companions` to the new directory DIR. Makes --to optional.",
 )
 @click.option(
     "--at",
     metavar="BACKUP",
-    help="Which state: latest (the last backup), a tag, an id, a revision, a time such as yesterday or 2h (ago), or "
-    "before-delete:KEY. Without it, the newest state, also from the archive.",
+    help="The restore point: latest (the last backup), a tag, an ID, a revision, a time such as yesterday or 2h "
+    "(ago), or before-delete:KEY. Default: the most recent data, including archived changes.",
 )
 @cluster_option
 @directory_options
@@ -118,43 +116,46 @@ def command(
     only_plan: bool,
     encryption_config: Path | None,
 ) -> int:
-    """Restore a backup of REPO to a snapshot file, or to a data directory on which etcd starts. REPO may also be a snapshot file,
-    or a folder of them.
+    """Restore a backup from REPO to a snapshot file or an etcd data directory. REPO can also be a snapshot file or a directory of
+    snapshots.
 
-    Without --at, it restores the newest state: the last backup, and the later changes if REPO has an archive of them. The exit
-    status is 3 if a gap in the archive hides newer changes. If REPO's index of backups is damaged (exit status 6), --at still
-    accepts an id exactly as `backstay list` prints it. If older files of REPO were deleted, give the recovery kit as --identity:
-    the command then restores a whole backup, names what it could not check, and ends with status 3.
+    Without --at, the command restores the most recent data: the last backup, plus any later changes in the repository's change
+    archive. The exit status is 3 if a gap in the archive prevents newer changes from being restored. If the repository's backup
+    index is corrupt (exit status 6), --at still accepts an ID exactly as printed by `backstay list`. If older files have been
+    deleted from REPO, pass the recovery kit as --identity: the command then restores a complete backup, reports what it could not
+    verify and exits with status 3.
 
-    --at chooses another state: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
-    `before-delete:KEY`. `2h` means two hours ago, and chooses the last state up to that time. If a time is in a gap of the archive,
-    or if nothing matches, the command names the nearest states and restores nothing. A restore overwrites nothing. The result gets
-    its final name only after it has been verified.
+    --at selects a different restore point: `yesterday`, a time, an ID from `backstay list`, a revision between two backups or
+    `before-delete:KEY`. `2h` selects the last restore point at or before two hours ago. If the time falls in a gap in the archive
+    or there is no match, the command lists the nearest restore points instead of restoring. A restore never overwrites existing
+    files, and the output is renamed to its final name only after it has been verified.
 
-    `before-delete:KEY` is the last state before the deletion of KEY began; a Kubernetes object is not Terminating yet in this
-    state. The command warns if the object's namespace is already Terminating. If the value is encrypted, it warns or refuses.
+    `before-delete:KEY` selects the last restore point before the deletion of KEY began, when a Kubernetes object was not yet
+    Terminating. The command warns if the object's namespace was already Terminating. If the value is encrypted, it either warns or
+    refuses to restore.
 
-    When it restores Kubernetes data to a directory, the command raises the revision and compacts older ones, so that controllers
-    drop their caches and list all objects again.
+    When restoring Kubernetes data to a directory, the command bumps the revision and compacts older revisions so that controllers
+    discard their caches and relist all objects.
 
-    --companions DIR also restores the files that `backup --with-companions` stored, each at its path below DIR.
+    --companions DIR also restores the control-plane files stored by `backup --with-companions`, at their original paths under DIR.
 
-    --plan writes nothing: it shows how long a restore takes, the objects in the backup, each PersistentVolume with the id of its
-    disk, and what a backup of etcd cannot bring back.
+    --plan does not write any files. It shows the estimated restore time, the objects in the backup, each PersistentVolume with its
+    disk ID, and what an etcd backup cannot restore.
 
-    This changes no running etcd. For that, use `backstay recover`; for deleted objects, `backstay kube restore`.
+    This command never modifies a running etcd. To do that, use `backstay recover`; to restore deleted objects, use `backstay kube
+    restore`.
     """
     if not target and not only_plan and companions is None:
         raise errors.Usage(
-            "--to is missing",
-            why="--to names the file or directory for the restored data",
+            "--to is required",
+            why="--to specifies the file or directory to restore to",
             next_step="add `--to restored.db` for a snapshot file, or `--to restored/` for a data directory",
         )
     if encryption_config is not None and not only_plan:
         raise errors.Usage(
-            "--encryption-config works only together with --plan",
+            "--encryption-config can only be used with --plan",
             where="--encryption-config",
-            next_step="leave out --encryption-config: a restore copies encrypted objects unchanged",
+            next_step="omit --encryption-config: a restore copies encrypted objects unchanged",
         )
     if os.path.isfile(call.location) or is_folder(call.location):
         _refuse_repository_options(
@@ -206,10 +207,10 @@ def _refuse_repository_options(location: str, *, of_folder: bool, of_repository:
     """Raise `Usage` for options that a file or a folder cannot follow."""
     is_directory = os.path.isdir(location)
     if of_repository or (of_folder and not is_directory):
-        kind, options = ("a folder of snapshots", "") if is_directory else ("a file", "--at, --cluster, ")
+        kind, options = ("a directory of snapshots", "") if is_directory else ("a file", "--at, --cluster, ")
         raise errors.Usage(
-            f"`{location}` is {kind}, but {options}--companions and --plan need a repository",
-            next_step="leave out these options; --dry-run shows the plan for a file",
+            f"`{location}` is {kind}, but {options}--companions and --plan require a repository",
+            next_step="omit these options; to see the plan for a file, use --dry-run",
         )
 
 
@@ -341,36 +342,34 @@ def as_text(restored: RestoredPoint, state: State, *, in_full: bool) -> str:
 
 def _details(restored: RestoredPoint, state: State) -> list[tuple[str, object]]:
     plan = restored.plan
-    proven = "SHA-256 of all pages, HASH, HashKV, and read back from the disk"
+    proven = "SHA-256 of all pages, HASH and HashKV; read back from disk"
     if plan.manifest.is_state_only:
-        proven = "digest of the state and of the other buckets, and read back from the disk"
+        proven = "digests of the current keys and the other buckets; read back from disk"
     elif plan.is_archived:
-        proven = "SHA-256 of each object, and the signed notes of the archive; read back from the disk"
+        proven = "SHA-256 of each object and the change archive's signed notes; read back from disk"
     elif plan.is_of_history:
-        proven = (
-            f"digests of all records; those up to revision {plan.revision} were restored, and read back from the disk"
-        )
+        proven = f"digests of all records; records up to revision {plan.revision} were restored and read back from disk"
     rows: list[tuple[str, object]] = [
         *state_rows(state, plan.facts, restored.rebuilt.keys),
         ("Restored", f"{plan.target}, {_kind(plan.directory)}"),
         ("SHA-256", restored.sha256),
-        ("Proven", proven),
+        ("Verified", proven),
         *((("HashKV", restored.rebuilt.hash_kv),) if plan.is_of_history or restored.closed_gaps else ()),
     ]
     if restored.directory is not None:
         made = restored.directory
-        rows.append(("Server", f"must answer HashKV {made.hash} at revision {made.hash_revision}"))
+        rows.append(("Server", f"must report HashKV {made.hash} at revision {made.hash_revision}"))
     return [*rows, ("Seconds", f"{restored.seconds:.1f}")]
 
 
 def _notes(restored: RestoredPoint, *, in_full: bool) -> Iterator[str]:
     plan, directory_plan = restored.plan, restored.directory_plan
     if plan.is_of_history:
-        yield "users, roles, alarms and leases are those of the backup: only keys have a history"
+        yield "users, roles, alarms and leases are restored as of the backup, because history is recorded only for keys"
     if restored.closed_gaps:
         yield restored.closed_gaps
     elif in_full and restored.compact_revision > plan.facts.compact_revision:
-        yield f"the history before revision {restored.compact_revision} is left out: etcd may have compacted it"
+        yield f"the history before revision {restored.compact_revision} is omitted because etcd may have compacted it"
     if directory_plan is not None:
         yield from directory_plan.changes if in_full else ()
         yield from directory_plan.notices
@@ -379,22 +378,22 @@ def _notes(restored: RestoredPoint, *, in_full: bool) -> Iterator[str]:
         yield encryption_notice(keys)
 
 
-_BUMP = "If that sets the revision back, running clients miss changes: restart them, or raise it with --bump-revision"
+_BUMP = "If this lowers the revision, running clients will miss changes: restart them or use --bump-revision"
 
 
 def _next_with_file(plan: PointPlan) -> str:
     recover = suggest(OWN, "sudo backstay recover --from {}", plan.target)
     unpack = suggest(OWN, "backstay snapshot restore {} --data-dir NEW", plan.target)
     if store_keys(plan.facts.source):
-        return f"Next: `{unpack}` makes a data directory for `backstay serve`"
-    return f"Next: on a control plane, `{recover}`; elsewhere, `{unpack}` makes a data directory for etcd. {_BUMP}"
+        return f"Next: run `{unpack}` to create a data directory for `backstay serve`"
+    return f"Next: on a control-plane host, run `{recover}`; elsewhere, run `{unpack}` to create an etcd data directory. {_BUMP}"
 
 
 def _announce(target: Path, options: DataDirOptions | None, reporting: Reporting) -> None:
     """A name without a suffix, or with etcd's, may be meant as a directory."""
     sentence = f"restoring to {target}, {_kind(options)}"
     if options is None and target.suffix in ("", ".etcd"):
-        reporting.note(f"{sentence} (for a data directory, end the name with a slash)")
+        reporting.note(f"{sentence} (add a trailing slash to restore to a data directory)")
     else:
         tell_detail(sentence)
 

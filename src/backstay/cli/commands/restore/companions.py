@@ -45,10 +45,10 @@ class CompanionsRestore:
         word = "Certificates and configuration in" if self._done else "Would write certificates and configuration to"
         text = f"{word} {self._directory}:\n\n{companions_table(self._files)}"
         if self._done and not with_files:
-            what = f"{counted(len(self._files), 'file')} of certificates and configuration"
+            what = f"{counted(len(self._files), 'control-plane file')}"
             text = paragraph(f"Restored {what} to {self._directory}.")
         if self._done and not self._owners_kept:
-            text += "\n\nThe files belong to you, because only root can restore their owners."
+            text += "\n\nThe files are owned by you because only root can restore their original ownership."
         return text
 
 

@@ -48,7 +48,7 @@ class DirectoryOptions:
         if self.keep_revision and self.bump_revision:
             raise errors.Usage(
                 "--keep-revision and --bump-revision cannot be used together",
-                next_step="leave out one of the two options",
+                next_step="remove one of the two options",
             )
         cluster = members.new_cluster(
             f"{members.DEFAULT_NAME}={members.DEFAULT_PEER_URLS}"
@@ -68,7 +68,7 @@ class DirectoryOptions:
         if any(option is not None for option in (self.name, self.wal_dir, self.initial_advertise_peer_urls)):
             raise errors.Usage(
                 "--all-members cannot be used together with --name, --wal-dir or --initial-advertise-peer-urls",
-                next_step="to restore only one member, leave out --all-members; otherwise, leave out the other options",
+                next_step="to restore a single member, omit --all-members; otherwise, omit the other options",
             )
         parent = Path(target)
         return DataDirOptions(cluster, all_targets(cluster, parent), changes, parent)
@@ -81,10 +81,10 @@ class DirectoryOptions:
         ]
         if options:
             raise errors.Usage(
-                f"--to names a snapshot file, but these options work only for a data directory: {', '.join(options)}",
+                f"--to specifies a snapshot file, but these options apply only to a data directory: {', '.join(options)}",
                 where=target,
-                next_step=f"to restore a data directory, write `{fragment('--to {}/', Path(target))}`; "
-                "to restore a file, leave out these options",
+                next_step=f"to restore to a data directory, use `{fragment('--to {}/', Path(target))}`; to restore to "
+                "a file, omit these options",
             )
 
 
@@ -95,17 +95,17 @@ def directory_options(function: CommandBody) -> CommandBody:
     parameters: list[click.Parameter] = [
         add(["--name"], metavar="TEXT", help=f"The name of the restored member. Default: `{members.DEFAULT_NAME}`."),
         add(["--initial-cluster"], metavar="NAME=URL,...", help="All members of the new cluster."),
-        add(["--initial-cluster-token"], metavar="TEXT", help="A unique text, which gives the new cluster its own ids."),
-        add(["--initial-advertise-peer-urls"], metavar="URL,...", help="This member's URLs, as in --initial-cluster."),
-        add(["--wal-dir"], metavar="DIR", help="Put the write-ahead log here instead of in member/wal."),
-        SwitchOption(["--all-members"], default=False, section=SECTION, help="Create one directory NAME.etcd for each member."),
+        add(["--initial-cluster-token"], metavar="TEXT", help="A unique token from which the new cluster's IDs are derived."),
+        add(["--initial-advertise-peer-urls"], metavar="URL,...", help="This member's peer URLs, as listed in --initial-cluster."),
+        add(["--wal-dir"], metavar="DIR", help="Store the write-ahead log in this directory instead of member/wal."),
+        SwitchOption(["--all-members"], default=False, section=SECTION, help="Create a NAME.etcd directory for each member."),
         add(["--bump-revision"], type=click.IntRange(0, _MOST), metavar="NUMBER",
-            help="Bump the revision by NUMBER, and compact older revisions. Default: 1000000000, or a multiple of it if the "
-            "repository knows of an earlier bump."),
+            help="Bump the revision by NUMBER and compact older revisions. Default: 1000000000, or a multiple of "
+            "that if the repository records an earlier bump."),
         SwitchOption(["--keep-revision"], default=False, section=SECTION, help="Do not bump the revision."),
         add(["--leases", "--lease"], type=click.Choice([treatment.value for treatment in LeaseTreatment]),
-            help="keep (default): restore leases as saved; refresh: reset them to their full TTL; drop: delete them, but not "
-            "their keys; drop-keys: delete both."),
+            help="keep (default): restore leases as saved; refresh: reset them to their full TTL; drop: delete "
+            "leases but keep their keys; drop-keys: delete both."),
         SwitchOption(["--clear-alarms"], default=False, section=SECTION, help="Do not restore active alarms."),
     ]  # fmt: skip
     return attach(function, parameters, Family("directory", DirectoryOptions))

@@ -81,7 +81,7 @@ class RestorePreview:
     def as_text(self, target: str, *, in_full: bool) -> str:
         """The forecast for people. `in_full` adds the hashes of the backup."""
         seen, took = self.seen, self.duration
-        how = f"as its verification took on {day(took.measured)}" if took.measured else "estimated from its bytes"
+        how = f"based on its verification on {day(took.measured)}" if took.measured else "estimated from its size"
         rows: list[tuple[str, object]] = [
             *(state_rows if in_full else state_summary)(self.state, self.facts, self._keys),
             ("Would read", f"{len(self.manifest.runs)} objects, {size_text(self.manifest.stored_bytes)}"),
@@ -92,17 +92,17 @@ class RestorePreview:
         if seen.resources:
             total = sum(seen.resources.values())
             parts.append(
-                f"Kubernetes {seen.release} will have {total} objects in {_namespaces(seen)}:\n"
+                f"Kubernetes {seen.release} will contain {total} objects in {_namespaces(seen)}:\n"
                 + columns(("RESOURCE", "OBJECTS"), list(seen.resources.items()), aligns=(Align.LEFT, Align.RIGHT))
             )
             parts.append(
                 columns(("NAMESPACE", "OBJECTS"), list(seen.namespaces.items()), aligns=(Align.LEFT, Align.RIGHT))
             )
         if seen.other_keys:
-            parts.append(f"Keys that do not belong to Kubernetes: {seen.other_keys}.")
+            parts.append(f"Non-Kubernetes keys: {seen.other_keys}.")
         if seen.volumes:
             parts.append(
-                "Volumes, whose contents are not in etcd:\n"
+                "Volumes (their contents are not stored in etcd):\n"
                 + columns(
                     ("VOLUME", "SIZE", "CLAIM", "RECLAIM", "DRIVER", "HANDLE"),
                     [
@@ -119,7 +119,7 @@ class RestorePreview:
                     optional=("DRIVER", "SIZE", "VOLUME"),
                 )
             )
-        parts.append("No backup of an etcd has:\n" + bullets(NOT_IN_ETCD))
+        parts.append("An etcd backup does not include:\n" + bullets(NOT_IN_ETCD))
         return "\n\n".join([*parts, "Nothing was changed."])
 
 

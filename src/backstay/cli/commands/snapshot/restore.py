@@ -30,16 +30,13 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 
 
 @etcd_command(
-    examples="""
-    backstay snapshot restore backup.db --data-dir /var/lib/etcd-new --dry-run
-    backstay snapshot restore backup.db --data-dir /var/lib/etcd-new
-    # all members at once, one directory for each, to be copied to their hosts
-    backstay snapshot restore backup.db --all-members new --initial-cluster a=http://h1:2380,b=http://h2:2380
-    # a directory whose etcd no longer starts, with the writes that are only in its log
-    sudo backstay snapshot restore /var/lib/etcd --data-dir /var/lib/etcd-new
-    # the database is destroyed: add the later writes in the log to a backup
-    sudo backstay snapshot restore backup.db --roll-forward /var/lib/etcd --data-dir /var/lib/etcd-new
-    """,
+    examples="\n    backstay snapshot restore backup.db --data-dir /var/lib/etcd-new --dry-run\n    backstay snapshot "
+    "restore backup.db --data-dir /var/lib/etcd-new\n    # create a data directory for each member, to be copied to "
+    "its host\n    backstay snapshot restore backup.db --all-members new --initial-cluster "
+    "a=http://h1:2380,b=http://h2:2380\n    # restore from a directory on which etcd no longer starts, including "
+    "writes that are only in its WAL\n    sudo backstay snapshot restore /var/lib/etcd --data-dir /var/lib/etcd-new\n  "
+    "  # if the database is destroyed, replay the WAL on top of a backup\n    sudo backstay snapshot restore "
+    "backup.db --roll-forward /var/lib/etcd --data-dir /var/lib/etcd-new\n    ",
     failure=1,
 )
 @reporting_options
@@ -53,14 +50,15 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
     "--initial-cluster",
     metavar="NAME=URL,...",
     default=f"{members.DEFAULT_NAME}={members.DEFAULT_PEER_URLS}",
-    help=f"All members of the new cluster. Unless given: one member, named `{members.DEFAULT_NAME}`, "
-    f"at {members.DEFAULT_PEER_URLS}.",
+    help=f"All members of the new cluster. Default: a single member named `{members.DEFAULT_NAME}` at "
+    f"{members.DEFAULT_PEER_URLS}.",
 )
 @click.option(
     "--initial-cluster-token",
     metavar="TEXT",
     default=members.DEFAULT_TOKEN,
-    help=f"A text that no other cluster uses, so that their members never mix. Default: {members.DEFAULT_TOKEN}.",
+    help="A token unique to this cluster, which prevents members of different clusters from mixing. Default: "
+    f"{members.DEFAULT_TOKEN}.",
 )
 @click.option(
     "--initial-advertise-peer-urls",
@@ -70,27 +68,27 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 @click.option(
     "--all-members",
     metavar="DIR",
-    help="Restore all members: create DIR, and in it a data directory NAME.etcd for each member.",
+    help="Restore all members by creating DIR with a NAME.etcd data directory for each member.",
 )
 @switch_option(
-    "--skip-hash-check", help="Do not compare the SHA-256; needed for a copy of `member/snap/db`, which has none."
+    "--skip-hash-check", help="Skip the SHA-256 check. Required for a copy of `member/snap/db`, which has no checksum."
 )
 @click.option(
     "--bump-revision",
     type=click.IntRange(0, (1 << 63) - 1),
     metavar="NUMBER",
-    help="Raise the revision by NUMBER, and compact older ones. Default: 1000000000 for Kubernetes, else 0.",
+    help="Bump the revision by NUMBER and compact older revisions. Default: 1000000000 for Kubernetes data, otherwise 0.",
 )
 @switch_option(
-    "--mark-compacted", help="Confirm the compaction, as with etcdutl. Required with --bump-revision, unless that is 0."
+    "--mark-compacted", help="Confirm the compaction, as with etcdutl. Required if --bump-revision is greater than 0."
 )
-@switch_option("--keep-revision", help="Do not raise the revision, not even for data of Kubernetes.")
+@switch_option("--keep-revision", help="Do not bump the revision, even for Kubernetes data.")
 @click.option(
     "--lease",
     type=click.Choice([treatment.value for treatment in LeaseTreatment]),
     default=LeaseTreatment.KEEP.value,
-    help="keep (default): restore leases as saved; refresh: reset them to their full TTL; drop: delete them, but not their keys; "
-    "drop-keys: delete both.",
+    help="keep (default): restore leases as saved; refresh: reset them to their full TTL; drop: delete leases but "
+    "keep their keys; drop-keys: delete both.",
 )
 @switch_option("--clear-alarms", help="Do not restore active alarms.")
 @click.option(
@@ -98,7 +96,7 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
     "log_of",
     type=click.Path(path_type=Path, readable=False),
     metavar="DIR",
-    help="Add the later writes from the log of the data directory DIR, if it is proven that this log continues the backup.",
+    help="Replay later writes from the WAL in data directory DIR, after verifying that the WAL continues from the backup.",
 )
 @click.option("--initial-memory-map-size", type=click.IntRange(0), hidden=True)
 @dry_run_option
@@ -128,19 +126,20 @@ def command(
     output: EtcdFormat,
     reporting: Reporting,
 ) -> None:
-    """Create data directories of a new cluster from SOURCE: a snapshot (compressed or not), a bare db file, or a data directory.
+    """Create data directories for a new cluster from SOURCE: a snapshot (optionally compressed), a bare db file or a data
+    directory.
 
-    The database is rebuilt from the records of SOURCE, and compared with SOURCE; only then does the directory get its final name.
-    Nothing is overwritten. Every release of etcd from 3.4 to 3.7 starts on the result. Restore all members from one source; only
-    their names, peer URLs and directories may differ.
+    The database is rebuilt from the records in SOURCE and verified against SOURCE before the directory is renamed to its final
+    name. Existing files are never overwritten. The result works with every etcd version from 3.4 to 3.7. Restore all members from
+    the same source; only their names, peer URLs and directories may differ.
 
-    For a backup in a repository, use `backstay restore`; to restart a control plane on it, `backstay recover`.
+    To restore a backup from a repository, use `backstay restore`; to restart a control plane from it, use `backstay recover`.
     """
     if mark_compacted != bool(bump_revision):
         raise errors.Usage(
             "--bump-revision and --mark-compacted must be used together",
-            why='etcdutl has the same rule, and reports it as "--mark-compacted required if --revision-bump > 0"',
-            next_step="specify both options, or neither",
+            why='etcdutl has the same requirement ("--mark-compacted required if --revision-bump > 0")',
+            next_step="specify both options or neither",
         )
     if keep_revision and bump_revision:
         raise errors.Usage(

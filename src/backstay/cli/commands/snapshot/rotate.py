@@ -56,7 +56,7 @@ _FOREVER = timedelta(days=366_000)
     "--keep",
     required=True,
     metavar="DURATION",
-    help="Delete backups that are older than this, such as 30d, 4w, 36h or 3mo.",
+    help="Delete backups older than this duration, such as 30d, 4w, 36h or 3mo.",
 )
 @click.option(
     "--keep-last",
@@ -64,35 +64,37 @@ _FOREVER = timedelta(days=366_000)
     default=DEFAULT_KEEP_LAST,
     show_default=True,
     metavar="N",
-    help="Never delete the newest N undamaged backups, however old they are.",
+    help="Always keep the latest N intact backups, regardless of age.",
 )
 @switch_option(
     "--remove-unrecorded",
-    help="Also delete old backups by other scripts, which have no .json file, if they are named like the backups of this "
-    "command.",
+    help="Also delete old backups created by other scripts (those without a .json file) if they follow this "
+    "command's naming pattern.",
 )
-@click.option("--min-size", default="0", metavar="SIZE", help="Refuse a snapshot smaller than this, such as 1MiB.")
+@click.option("--min-size", default="0", metavar="SIZE", help="Reject a snapshot smaller than this size, such as 1MiB.")
 @click.option(
     "--encrypt-to",
     multiple=True,
     metavar="RECIPIENT",
-    help="Encrypt the backup for this public key (age, SSH or gpg); may be repeated.",
+    help="Encrypt the backup to this public key (age, SSH or GPG). Can be repeated.",
 )
 @click.option(
     "--max-key-loss",
     default="",
     metavar="PERCENT",
-    help="Hold the last backup if the number of users' keys falls by more than this. Default: `max_key_loss` of this etcd in "
-    "backstay.toml, or 50%.",
+    help="Place a hold on the last backup if the number of user keys drops by more than this percentage. Default: "
+    "`max_key_loss` for this cluster in backstay.toml, or 50%.",
 )
 @switch_option("--compress", help="Compress with zstd.")
 @click.option(
     "--copy-to",
     multiple=True,
     metavar="LOCATION",
-    help="Also store the backup in this directory or bucket; may be repeated.",
+    help="Also store the backup in this directory or bucket. Can be repeated.",
 )
-@switch_option("--verify-copy", help="Read the backup back from every directory and bucket, even if it is large.")
+@switch_option(
+    "--verify-copy", help="Verify the backup by reading it back from every destination, even if it is large."
+)
 @click.argument("location", metavar="DIR|s3://...|az://...|gs://...|sftp://...")
 def command(
     call: Call,
@@ -109,14 +111,14 @@ def command(
     verify_copy: bool,
     connection: ConnectionSettings,
 ) -> int:
-    """Save a verified snapshot with its date in the name, describe it in a .json file beside it, and delete old snapshots.
+    """Save a verified, timestamped snapshot with a .json metadata file, and delete old snapshots.
 
-    Names are in UTC. The command deletes a backup only if three conditions are met: it is older than --keep, the new backup was
-    stored successfully in that directory or bucket, and newer verified backups remain. The command recognises its own backups by
-    their .json file. It deletes backups of other scripts only with --remove-unrecorded, and only if they are named like its own.
-    It never touches other files.
+    Timestamps in file names are in UTC. A backup is deleted only if it is older than --keep, the new backup was stored
+    successfully in the same directory or bucket, and newer verified backups remain. The command identifies the backups that it
+    created by their .json files. Backups created by other scripts are deleted only with --remove-unrecorded, and only if they
+    follow the same naming pattern. Other files are never modified.
 
-    For a single file, use `backstay snapshot save`; to store only the changes, `backstay backup`.
+    To save a single file, use `backstay snapshot save`; for incremental backups, use `backstay backup`.
     """
     environment, clock = call.environment, call.clock
     retention = Retention(_kept_for(keep, call.reporting), keep_last, remove_unrecorded)
@@ -184,7 +186,9 @@ def _share(text: str) -> float:
         return share(text)
     except Wrong as problem:
         raise errors.Usage(
-            f"`{text}` is not a percentage from 1% to 100%", where="--max-key-loss", next_step="write it as in 80%"
+            f"`{text}` is not a percentage between 1% and 100%",
+            where="--max-key-loss",
+            next_step="specify a value such as 80%",
         ) from problem
 
 
@@ -241,7 +245,7 @@ def _cleanup_plain(location: str, cleanup: Cleanup) -> dict[str, Plain]:
 def _plan_line(destination: Destination, cleanup: Cleanup) -> str:
     rows = [f"{destination.store.location}: would save a backup"]
     rows += [f"  would delete {name}: {cleanup.decision.why[name].value}" for name in cleanup.decision.remove]
-    rows += [f"  not good: {name}: {flaw}" for name, flaw in cleanup.flaws.items()]
+    rows += [f"  invalid: {name}: {flaw}" for name, flaw in cleanup.flaws.items()]
     return "\n".join([*rows, *_strangers(cleanup)])
 
 
@@ -251,7 +255,7 @@ def _strangers(cleanup: Cleanup) -> list[str]:
         name for name, why in cleanup.decision.why.items() if why in (Reason.ANOTHER_CLUSTER, Reason.CLUSTER_UNKNOWN)
     ]
     return (
-        [f"    old backups that stay, because they may belong to another cluster: {len(names)}, for example {names[0]}"]
+        [f"    old backups kept because they may belong to another cluster: {len(names)}, for example {names[0]}"]
         if names
         else []
     )
@@ -273,7 +277,7 @@ def _kept_for(text: str, reporting: Reporting) -> timedelta:
     """
     if re.fullmatch(r"\d+m", text, re.ASCII):
         reporting.warn(
-            f"--keep {text} can mean minutes or months: no old backup is deleted until you write "
+            f"--keep {text} could mean minutes or months, so old backups will not be deleted until you specify "
             f"`{fragment('--keep {}', text + 'in')}` or `{fragment('--keep {}', text + 'o')}`",
             code="keep-unclear",
         )
@@ -281,8 +285,8 @@ def _kept_for(text: str, reporting: Reporting) -> timedelta:
     source = click.get_current_context().get_parameter_source("keep_last")
     if text.strip() == "0" and source is click.core.ParameterSource.DEFAULT:
         reporting.warn(
-            "--keep 0 can mean `keep all` or `keep none`, so no old backup is deleted until you write a time such as `--keep "
-            "30d`, or add a number such as `--keep-last 5`",
+            "--keep 0 could mean `keep all` or `keep none`, so old backups will not be deleted until you specify a "
+            "duration such as `--keep 30d` or add a count such as `--keep-last 5`",
             code="keep-unclear",
         )
         return _FOREVER

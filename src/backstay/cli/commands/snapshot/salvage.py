@@ -24,12 +24,10 @@ _SHOWN = 20
 
 
 @own_command(
-    examples="""
-    backstay snapshot salvage damaged.db --to salvaged.db --dry-run
-    # the directory of a stopped member: its log has the newest writes, and can often replace lost records
-    sudo backstay snapshot salvage /var/lib/etcd --to /backup/salvaged.db
-    backstay snapshot salvage damaged.db --to salvaged.db -o json | jq '.missing[].key'
-    """,
+    examples="\n    backstay snapshot salvage damaged.db --to salvaged.db --dry-run\n    # salvage a stopped member's "
+    "directory, whose WAL has the latest writes and can often replace lost records\n    sudo backstay snapshot "
+    "salvage /var/lib/etcd --to /backup/salvaged.db\n    backstay snapshot salvage damaged.db --to salvaged.db -o "
+    "json | jq '.missing[].key'\n    ",
     changes=True,
 )
 @click.option(
@@ -38,23 +36,23 @@ _SHOWN = 20
     required=True,
     type=click.Path(path_type=Path),
     metavar="NEW",
-    help="The new file for the readable data.",
+    help="The new file to write the salvaged data to.",
 )
 @switch_option(
     "--without-doubtful",
-    help="Leave out keys whose value may be outdated, because a later change or deletion may be in the lost part.",
+    help="Omit keys whose values may be outdated because a later update or deletion could be in the unreadable part.",
 )
 @unpacking_options
 @click.argument("damaged", type=click.Path(readable=False), metavar="DAMAGED")
 @downloading("damaged")
 def command(call: Call, *, damaged: Path, target: Path, without_doubtful: bool, unpacking: Unpacking) -> int:
-    """Write the readable part of DAMAGED, a snapshot, a `db` file or a member's directory, to the new snapshot NEW.
+    """Salvage the readable data from DAMAGED (a snapshot, `db` file or data directory) into a new snapshot, NEW.
 
-    Use this only if you have no undamaged backup. The command reads every page of DAMAGED and does not change it. It lists
-    missing data by key if possible, else by revision. You can restore the result like any other snapshot, but nobody can prove
-    that it is complete.
+    Use this command only if you have no intact backup. It reads every page of DAMAGED without modifying it, and lists the missing
+    data by key where possible, or otherwise by revision. You can restore the result like any other snapshot, but there is no
+    guarantee that it is complete.
 
-    The exit status is 0 if nothing seems to be missing, and 3 if something is.
+    The exit status is 0 if no data appears to be missing, and 3 otherwise.
     """
     progress = call.reporting.watch()
     sha256 = None
@@ -63,7 +61,7 @@ def command(call: Call, *, damaged: Path, target: Path, without_doubtful: bool, 
             check_target(
                 target,
                 len(store.database.buffer),
-                if_taken="specify another file: backstay does not overwrite this one",
+                if_taken="specify another file: backstay does not overwrite existing files",
             )
             salvage = examine(store, progress, without_doubtful=without_doubtful)
             if not call.dry_run:
@@ -115,7 +113,7 @@ def as_text(salvage: Salvage, target: Path, *, is_written: bool) -> str:
     counts = salvage.tally.counts
     found = [(counts[Origin.TREE], "in the database")]
     found.append((counts[Origin.STRAY] + counts[Origin.DOUBTFUL], "on pages that the database no longer uses"))
-    found.append((counts[Origin.LOG], "in the log"))
+    found.append((counts[Origin.LOG], "in the WAL"))
     head = pairs(
         [
             ("Salvaged" if is_written else "Would salvage", f"{salvage.damaged.description}"),
@@ -123,17 +121,17 @@ def as_text(salvage: Salvage, target: Path, *, is_written: bool) -> str:
             ("Revision", f"{salvage.revision} ({compaction_text(salvage.written_compact_revision)})"),
             ("Keys", f"{len(salvage.tally.leases)}, from {salvage.tally.record_count} records"),
             ("Found", "; ".join(f"{number} {where}" for number, where in found if number) or "nothing"),
-            ("Read by", salvage.found_by),
+            ("Read using", salvage.found_by),
         ]
     )
     parts = [head, _lost(salvage), _doubtful(salvage), "\n".join(printable(f"Note: {note}") for note in salvage.notes)]
-    verdict = "Nothing seems to be missing. " if salvage.is_complete else ""
+    verdict = "No data appears to be missing. " if salvage.is_complete else ""
     keys, restore = suggest(OWN, "backstay keys {}", target), suggest(OWN, "backstay snapshot restore {}", target)
-    next_step = f"`{keys}` lists the keys; `{restore}` creates a data directory."
+    next_step = f"Run `{keys}` to list the keys, or `{restore}` to create a data directory."
     if not is_written:
         next_step = "Nothing was written."
     parts.append(
-        f"{verdict}This is the readable part, not a verified backup: any undamaged backup is better.\n{next_step}"
+        f"{verdict}This is salvaged data, not a verified backup; use an intact backup instead if you have one.\n{next_step}"
     )
     return "\n\n".join(part for part in parts if part)
 
@@ -144,20 +142,20 @@ def _lost(salvage: Salvage) -> str:
         (_revisions(missing), _name(missing))
         for missing in sorted(salvage.missing, key=lambda missing: missing.superseded)
     ]
-    rows += [("-", f"bucket {entry.bucket}, from {key_text(entry.key)!r} on") for entry in salvage.missing_entries]
-    rows += [("-", f"entries {entry.first} to {entry.last} of the log") for entry in salvage.lost_entries]
+    rows += [("-", f"bucket {entry.bucket}, from {key_text(entry.key)!r} onwards") for entry in salvage.missing_entries]
+    rows += [("-", f"WAL entries {entry.first} to {entry.last}") for entry in salvage.lost_entries]
     if not rows:
         return ""
-    more = f"\nand {len(rows) - _SHOWN} more; `-o json` has all" if len(rows) > _SHOWN else ""
+    more = f"\nand {len(rows) - _SHOWN} more; use `-o json` to list all" if len(rows) > _SHOWN else ""
     return columns(("REVISION", "MISSING"), rows[:_SHOWN]) + more
 
 
 def _name(missing: Missing) -> str:
     if missing.found:
-        return f"perhaps some: {missing.found} records were found on other pages, and there may have been more"
+        return f"possibly incomplete: {missing.found} records were found on other pages, but there may have been more"
     if not missing.key:
-        return "unknown: a key is missing, or has an outdated value"
-    return f"{key_text(missing.key)}" + (" (an older version; the newest one was found)" if missing.superseded else "")
+        return "unknown: a key is missing or has an outdated value"
+    return f"{key_text(missing.key)}" + (" (an older version; the latest was found)" if missing.superseded else "")
 
 
 def _revisions(missing: Missing) -> str:
@@ -171,6 +169,6 @@ def _doubtful(salvage: Salvage) -> str:
     if not doubtful:
         return ""
     rows = [(main, key_text(key)) for key, main in doubtful[:_SHOWN]]
-    more = f"\nand {len(doubtful) - _SHOWN} more; `-o json` has all" if len(doubtful) > _SHOWN else ""
-    heading = "Saved, but possibly deleted or changed later in etcd (--without-doubtful leaves these keys out):"
+    more = f"\nand {len(doubtful) - _SHOWN} more; use `-o json` to list all" if len(doubtful) > _SHOWN else ""
+    heading = "Salvaged, but possibly deleted or updated later in etcd (use --without-doubtful to omit these keys):"
     return f"{heading}\n{columns(('REVISION', 'KEY'), rows)}{more}"

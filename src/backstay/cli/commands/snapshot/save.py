@@ -52,40 +52,37 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 @etcd_command(
     failure=5,
     interrupted=5,
-    examples="""
-    backstay snapshot save backup.db
-    # a directory: the file gets date and time as its name
-    backstay snapshot save /var/backups/etcd/
-    # every night the same name
-    backstay snapshot save /var/backups/etcd.db --replace
-    backstay --endpoints=https://10.0.0.1:2379,https://10.0.0.2:2379 snapshot save backup.db
-    backstay snapshot save backup.db --dry-run
-    backstay snapshot save backup.db -w json | jq .revision
-    """,
+    examples="\n    backstay snapshot save backup.db\n    # save to a timestamped file in a directory\n    backstay "
+    "snapshot save /var/backups/etcd/\n    # overwrite the same file every night\n    backstay snapshot save "
+    "/var/backups/etcd.db --replace\n    backstay --endpoints=https://10.0.0.1:2379,https://10.0.0.2:2379 snapshot "
+    "save backup.db\n    backstay snapshot save backup.db --dry-run\n    backstay snapshot save backup.db -w json | jq "
+    ".revision\n    ",
 )
 @connection_options
 @etcd_output_option()
 @reporting_options
 @dry_run_option
 @switch_option(
-    "--skip-other-members", help="Compare the hash of the keys (HashKV) only with the member that sent the snapshot."
+    "--skip-other-members", help="Compare the key-value hash (HashKV) only with the member that sent the snapshot."
 )
 @click.option(
     "--stream-timeout",
     type=Duration(),
     metavar="DURATION",
-    help="Stop if etcd sends no data for this long. Default: 30s.",
+    help="Abort if etcd sends no data for this long. Default: 30s.",
 )
 @click.option(
     "--from",
     "source",
     type=click.Path(readable=False),
     metavar="PATH",
-    help="Read a stopped member's data directory and log, or a snapshot file.",
+    help="Read from a stopped member's data directory and WAL, or from a snapshot file.",
 )
 @switch_option("--replace", "replaces", help="Replace an existing snapshot after the new one is verified.")
 @unpacking_options
-@switch_option("--skip-hash-check", help="With --from: skip the SHA-256 check; needed for a copy of `member/snap/db`.")
+@switch_option(
+    "--skip-hash-check", help="With --from: skip the SHA-256 check. Required for a copy of `member/snap/db`."
+)
 @click.argument("file", metavar="FILE|DIR/")
 @downloading("source", chooses=True)
 def command(
@@ -104,12 +101,12 @@ def command(
 ) -> int:
     """Save a snapshot of a running etcd as FILE, or in DIR/ as etcd-backup-YYYYmmdd-HHMMSS.db (local time).
 
-    With several endpoints, the command prefers a healthy follower. It verifies the SHA-256, the pages and the
-    revisions of the snapshot, and compares the hash of its keys (HashKV) with that of the members. If a check fails, no file
-    remains. An existing file is replaced only with --replace, after the new one is verified. Without --endpoints, the etcd of
-    this host is found automatically. If the snapshot may lack the newest writes, it is kept, and the exit status is 3.
+    If you specify multiple endpoints, the command prefers a healthy follower. Without --endpoints, it automatically detects the
+    etcd on this host. It verifies the snapshot's SHA-256 checksum, pages and revisions, and compares its key-value hash (HashKV)
+    with the members. If a check fails, no file is left behind. An existing file is replaced only with --replace, and only after
+    the new snapshot has been verified. If the snapshot may be missing the latest writes, it is kept and the exit status is 3.
 
-    For an encrypted backup, use `backstay backup`; to schedule such backups, use `backstay config init`.
+    For an encrypted backup, use `backstay backup`; to schedule encrypted backups, use `backstay config init`.
     """
     clock = SystemClock()
     path = resolve_target(file, clock)
@@ -130,7 +127,8 @@ def command(
         tell_detail(chosen.why)
         if chosen.members_unknown is not None:
             reporting.warn(
-                f"the snapshot is not compared with other members, because etcd did not list them: {chosen.members_unknown}"
+                "the snapshot was not compared with the other members because etcd did not return the member list: "
+                f"{chosen.members_unknown}"
             )
         target = check_target(path, chosen.status.database_size_bytes, replaces=replaces)
         if dry_run:
@@ -238,7 +236,7 @@ def as_text(report: SaveReport, reporting: Reporting) -> str:
 
 def _summary(report: SaveReport) -> str:
     same, asked = sum(comparison.verdict is Verdict.SAME for comparison in report.comparisons), len(report.comparisons)
-    compared = f"the same as on {same} of {asked} members" if asked > 1 else "the same as in etcd"
+    compared = f"matches {same} of {asked} members" if asked > 1 else "matches etcd"
     if not same:
         compared = "not compared with etcd"
     return (
@@ -262,7 +260,7 @@ def _details(report: SaveReport) -> list[tuple[str, str]]:
 
 def _compared(comparison: Comparison) -> str:
     if comparison.verdict is Verdict.SAME:
-        return f"{comparison.hash}, the same on member {hex_id(comparison.member_id)}"
+        return f"{comparison.hash}, matches member {hex_id(comparison.member_id)}"
     return f"not compared with member {hex_id(comparison.member_id)}: {comparison.why}"
 
 
@@ -291,9 +289,9 @@ def _plan_text(plan: dict[str, Plain]) -> str:
         [
             ("Would save", plan["file"]),
             ("From", f"{plan['endpoint']}, etcd {plan['etcd_version']}"),
-            ("Because", plan["why"]),
+            ("Reason", plan["why"]),
             ("Revision", f"at least {plan['revision']}"),
-            ("Space", f"about {_size(plan['needed_bytes'])} of {_size(plan['free_bytes'])} free"),
+            ("Space", f"about {_size(plan['needed_bytes'])} needed, {_size(plan['free_bytes'])} free"),
             ("Compared with", ", ".join(map(str, compared)) if isinstance(compared, list) and compared else "itself"),
         ]
     )

@@ -26,12 +26,9 @@ HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION")
 
 @etcd_command(
     failure=1,
-    examples="""
-    backstay snapshot status backup.db
-    backstay snapshot status backup.db -w table
-    # the numbers of etcdutl 3.5, which counts keys differently
-    backstay snapshot status backup.db -w json --as 3.5
-    """,
+    examples="\n    backstay snapshot status backup.db\n    backstay snapshot status backup.db -w table\n    # match "
+    "the output of etcdutl 3.5, which counts keys differently\n    backstay snapshot status backup.db -w json --as "
+    "3.5\n    ",
 )
 @etcd_output_option()
 @reporting_options
@@ -40,18 +37,18 @@ HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION")
     "release",
     type=click.Choice(list(DIALECTS)),
     default=NEWEST.release,
-    help=f"Print the same output as etcd's own tool of this release. Default: {NEWEST.release}.",
+    help=f"Match the output of the official tool from this etcd version. Default: {NEWEST.release}.",
 )
 @unpacking_options
 @click.argument("file", type=click.Path(readable=False), metavar="FILE")
 @downloading("file", chooses=True)
 def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat, reporting: Reporting) -> None:
-    """Print hash, revision, number of keys, size and version of the snapshot FILE.
+    """Print the hash, revision, key count, size and version of the snapshot FILE.
 
-    The command also checks the pages, records, revisions, and the SHA-256 if the file has one. For a damaged file it reports an
-    error and prints no numbers; `backstay snapshot verify` lists all problems.
+    The command also checks the pages, records and revisions, and the SHA-256 checksum if the file has one. If the file is corrupt,
+    it reports an error instead of the statistics; use `backstay snapshot verify` to list all problems.
 
-    For the state of scheduled backups, use `backstay status`.
+    To check the status of scheduled backups, use `backstay status`.
     """
     # etcd's tool prints nothing to stderr with `-w json`, and scripts read both streams.
     progress = replace(reporting, json_phases=False).watch()
@@ -77,8 +74,8 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
     click.echo(terminal_text(rendered(status_of(inspection, dialect), dialect, output)))
     if inspection.contents.sealed_with and output not in (EtcdFormat.JSON, EtcdFormat.YAML):
         reporting.note(
-            f"the values are encrypted with these keys: {', '.join(inspection.contents.sealed_with)}; "
-            "keep these keys (in their file, or in your KMS), because nobody can read the values without them"
+            f"the values are encrypted with these keys: {', '.join(inspection.contents.sealed_with)}; keep the keys "
+            "(in their file or in your KMS), because the values cannot be decrypted without them"
         )
     for doubt in doubts_about(inspection):
         reporting.warn(f"{doubt.code}: {doubt.subject}: {doubt.evidence}", code=doubt.code)

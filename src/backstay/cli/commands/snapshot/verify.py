@@ -30,22 +30,18 @@ LEVELS = {str(level): level for level in Level if level is not Level.NONE}
 
 
 @own_command(
-    examples="""
-    backstay snapshot verify backup.db
-    backstay snapshot verify /backup/etcd    # each file in the folder
-    backstay snapshot verify backup.db --level rebuilt
-    backstay snapshot verify backup.db -o json | jq -r .reached
-    # also check whether this etcd release can lose writes
-    backstay snapshot verify copied.db --etcd-version 3.5.1
-    """
+    examples="\n    backstay snapshot verify backup.db\n    backstay snapshot verify /backup/etcd    # every file in "
+    "the directory\n    backstay snapshot verify backup.db --level rebuilt\n    backstay snapshot verify backup.db -o "
+    "json | jq -r .reached\n    # also check whether this etcd version can lose writes\n    backstay snapshot verify "
+    "copied.db --etcd-version 3.5.1\n    "
 )
 @click.option(
     "--level",
     type=click.Choice(list(LEVELS)),
     default=str(Level.COHERENT),
-    help=f"Verify up to this level of the list above. Default: {Level.COHERENT}.",
+    help=f"The verification level, from the list above. Default: {Level.COHERENT}.",
 )
-@click.option("--etcd-version", default="", metavar="VERSION", help="The release of etcd that wrote FILE, if known.")
+@click.option("--etcd-version", default="", metavar="VERSION", help="The etcd version that wrote FILE, if known.")
 @unpacking_options
 @click.argument("file", type=click.Path(readable=False), metavar="FILE|DIR")
 @click.argument("more", type=click.Path(readable=False), metavar="[FILE|DIR]...", nargs=-1)
@@ -53,21 +49,22 @@ LEVELS = {str(level): level for level in Level if level is not Level.NONE}
 def command(
     call: Call, *, file: Path, more: tuple[str, ...], level: str, etcd_version: str, unpacking: Unpacking
 ) -> int:
-    """Verify the snapshot, database file or data directory FILE, and print the level that it reaches.
+    """Verify FILE (a snapshot, database file or data directory) and print the verification level that it reaches.
 
     \b
-    listed     it exists and can be read
-    intact     it is complete, and all its pages and keys are valid
-    authentic  the SHA-256 at its end is correct
-    coherent   it is a database of etcd with valid records and no missing revision
-    rebuilt    a new file, built from its records, has the same content
+    listed     the file exists and is readable
+    intact     the file is complete, and all its pages and keys are valid
+    authentic  the trailing SHA-256 checksum is correct
+    coherent   it is an etcd database with valid records and no missing revisions
+    rebuilt    a new file built from its records has the same content
 
-    A good file gets one line on a terminal; -v and a pipe get every check. With several files, or a folder of them, each file gets
-    one row, and files of another cluster are pointed out.
+    On a terminal, a valid file produces a single line of output; with -v or when the output is piped, every check is listed. If
+    you specify multiple files or a directory of files, the command prints one row per file and flags files from a different
+    cluster.
 
-    The exit status is 0 without problems, 3 with warnings, and 4 when the verification failed.
+    The exit status is 0 if there are no problems, 3 if there are warnings and 4 if verification fails.
 
-    For a repository, use `backstay verify`; to start a real etcd on the file, `backstay drill`.
+    To verify a repository, use `backstay verify`; to test the file with a real etcd, use `backstay drill`.
     """
     if more or needs_choice(file):
         return show_verified(call, [file, *map(Path, more)], unpacking, LEVELS[level], etcd_version)
@@ -90,7 +87,7 @@ def verify_file(call: Call, file: Path, unpacking: Unpacking, level: Level, etcd
         text = _truncated_text
     call.show(as_data(file, verification), lambda: text(file, verification))
     if call.output is Format.TABLE and worst(verification.findings) is Severity.ERROR:
-        call.reporting.note(f"Do not restore this file, but use another backup; {last_resort(typed(file))}")
+        call.reporting.note(f"Do not restore this file. Use another backup; {last_resort(typed(file))}")
     return exit_status(verification.findings)
 
 
@@ -136,7 +133,7 @@ def as_text(file: Path, verification: Verification) -> str:
         ]
     )
     rows = [(str(check.level), check.name, result_of(check), check.looked_at) for check in verification.checks]
-    table = columns(("LEVEL", "CHECK", "RESULT", "LOOKED AT"), rows)
+    table = columns(("LEVEL", "CHECK", "RESULT", "DETAILS"), rows)
     parts = [head, table, findings_table(verification.findings), verdict(file, verification)]
     return "\n\n".join(part for part in parts if part)
 
@@ -151,7 +148,7 @@ def _truncations(verification: Verification) -> list[Finding]:
 
 def _truncated_text(file: Path, verification: Verification) -> str:
     """The report on a file without its end. All other findings may only follow from that."""
-    sentence = f"DAMAGED: do not restore {shown(file)}: it is cut off. -v shows every check."
+    sentence = f"DAMAGED: {shown(file)} is truncated; do not restore it. Use -v to show all checks."
     return f"{findings_table(_truncations(verification))}\n\n{paragraph(printable(sentence))}"
 
 
@@ -160,7 +157,7 @@ def one_line(file: Path, verification: Verification) -> str:
     inspection = verification.inspection
     facts = f"{counted(inspection.records.key_count, 'key')}, revision {inspection.current_revision}"
     if verification.wanted is not Level.COHERENT:
-        facts += f", checked up to `{verification.wanted}`"
+        facts += f", verified to level `{verification.wanted}`"
     return printable(f"GOOD: {shown(file)} ({facts})")
 
 
@@ -168,11 +165,11 @@ def verdict(file: Path, verification: Verification) -> str:
     """The verdict in one sentence."""
     severity = worst(verification.findings)
     if severity is Severity.ERROR:
-        return paragraph(f"DAMAGED: do not restore {shown(file)} before you have read the errors above.")
+        return paragraph(f"DAMAGED: do not restore {shown(file)} until you have reviewed the errors above.")
     if severity is Severity.WARNING:
-        return paragraph(f"USABLE, with warnings: read them before you restore {shown(file)}.")
+        return paragraph(f"USABLE, with warnings: review them before you restore {shown(file)}.")
     return paragraph(
-        f"GOOD: every check passed. `{suggest(OWN, 'backstay drill {}', typed(file))}` restores it into a real etcd."
+        f"GOOD: all checks passed. To test a restore into a real etcd, run `{suggest(OWN, 'backstay drill {}', typed(file))}`."
     )
 
 
