@@ -103,11 +103,11 @@ bench-large: peers ## the same of a store of 8 GiB, beside etcd's own tools: 60 
 image: environment ## an OCI image layout in build/image, without a container engine (IMAGE_ARGS='--root DIR': only the files)
 	@$(RUN) -m tools.image $(IMAGE_ARGS)
 
-version: environment ## name the next version: VERSION=0.3.0; for a fork also DOWNLOADS=https://.../{version} IMAGE=...
-	@$(RUN) -m tools.release.names "$(VERSION)" --downloads "$(DOWNLOADS)" --image "$(IMAGE)"
+version: environment ## name the next version: VERSION=0.3.0; for a fork also DOWNLOADS=https://.../{version} IMAGE=... MANUAL=https://...
+	@$(RUN) -m tools.release.names "$(VERSION)" --downloads "$(DOWNLOADS)" --image "$(IMAGE)" --manual "$(MANUAL)"
 
 release: environment ## every file of VERSION=0.3.0 from this commit, into build/release; KEY=FILE signs; needs micromamba and apt
-	@$(RUN) -m tools.release "$(VERSION)" --downloads "$(DOWNLOADS)" --image "$(IMAGE)" --key "$(KEY)"
+	@$(RUN) -m tools.release "$(VERSION)" --downloads "$(DOWNLOADS)" --image "$(IMAGE)" --manual "$(MANUAL)" --key "$(KEY)"
 
 test-release: environment ## install the packages of build/release on a bare host, then save, verify and restore there; needs root
 	@$(SUITE)

@@ -1,7 +1,7 @@
 """`make release VERSION=0.3.0`: every file of a version, into build/release/VERSION, from the commit that is checked out.
 
     make release VERSION=0.3.0 KEY=~/.ssh/release           signed; KEY may be the .pub of a key that ssh-agent holds
-    make release VERSION=0.3.0 DOWNLOADS=https://.../{version} IMAGE=registry.../backstay
+    make release VERSION=0.3.0 DOWNLOADS=https://.../{version} IMAGE=registry.../backstay MANUAL=https://...
 
 A copy of the commit is built, by its own tools. So other commits, changed files and the place of the checkout make no difference.
 """

@@ -1,10 +1,11 @@
 """The version and the addresses of a release, and the files that name them: `make version VERSION=0.3.0`.
 
     pyproject.toml                      the version; [tool.backstay.release] has the addresses, which a fork replaces by its own:
-                                        make version VERSION=0.3.0 DOWNLOADS=https://... IMAGE=registry.../backstay
+                                        make version VERSION=0.3.0 DOWNLOADS=https://... IMAGE=registry.../backstay MANUAL=https://...
     src/backstay/__init__.py            the version
     deploy/chart/Chart.yaml             the version, which is also the tag of the chart's image
     README.md, docs/guide/              commands that build, download and install a file
+    prometheus-rules.yaml               the address of the manual, in the `runbook_url` of each alert
     CHANGELOG.md                        the section "Unreleased" gets the version and the date
 
 `make release` does the same in its copy of the commit, so a commit that names no version yet can be released too.
@@ -22,7 +23,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent.parent
 PAGES = ("README.md", "docs/guide/install.md", "docs/guide/helm.md")
 CHANGES = "CHANGELOG.md"
+RULES = "src/backstay/backups/deploy/files/prometheus-rules.yaml"
 VERSION = re.compile(r"\d+\.\d+\.\d+")
+_MANUAL = re.compile(r"https://[\w.~%:/-]+")
 _UNRELEASED = re.compile(r"^## (?:Unreleased|\S+ \(not released yet\))$", re.MULTILINE)
 _SOURCES = {
     "pyproject.toml": '\nversion = "{}"\n',
@@ -37,11 +40,15 @@ class NamesFailed(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """`downloads` is where the files of a version are; it contains `{version}`. `image` is the image without its tag."""
+    """`downloads` is where the files of a version are; it contains `{version}`. `image` is the image without its tag.
+
+    `manual` is the address of the site that `make docs` builds.
+    """
 
     version: str
     downloads: str
     image: str
+    manual: str
 
     @property
     def address(self) -> str:
@@ -53,7 +60,7 @@ def read_names(tree: Path) -> Names:
     """The present names in the files of `tree`."""
     document = tomllib.loads((tree / "pyproject.toml").read_text("utf-8"))
     release = document["tool"]["backstay"]["release"]
-    return Names(document["project"]["version"], release["downloads"], release["image"])
+    return Names(document["project"]["version"], release["downloads"], release["image"], release["manual"])
 
 
 def chosen_names(tree: Path, options: argparse.Namespace) -> Names:
@@ -69,6 +76,10 @@ def chosen_names(tree: Path, options: argparse.Namespace) -> Names:
         names = replace(names, image=options.image)
     if ":" in names.image.rpartition("/")[2]:
         raise NamesFailed("IMAGE must not have a tag: the version is the tag")
+    if options.manual:
+        names = replace(names, manual=options.manual.rstrip("/"))
+    if not _MANUAL.fullmatch(names.manual):
+        raise NamesFailed("MANUAL must be an https:// URL without a query, a fragment or placeholders")
     return names
 
 
@@ -79,6 +90,9 @@ def write_names(tree: Path, new: Names, day: str) -> None:
         _replace(tree / name, line.format(old.version), line.format(new.version))
     _replace(tree / "pyproject.toml", f'"{old.downloads}"', f'"{new.downloads}"')
     _replace(tree / "pyproject.toml", f'"{old.image}"', f'"{new.image}"')
+    _replace(tree / "pyproject.toml", f'manual = "{old.manual}"', f'manual = "{new.manual}"')
+    rules = (tree / RULES).read_text("utf-8")
+    (tree / RULES).write_text(rules.replace(f"runbook_url: {old.manual}/", f"runbook_url: {new.manual}/"), "utf-8")
     alone = re.compile(rf"(?<![\d.]){re.escape(old.version)}(?!\.?\d)")
     for name in PAGES:
         text = (tree / name).read_text("utf-8")
@@ -106,6 +120,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("version", help="three numbers: 0.3.0")
     parser.add_argument("--downloads", default="", help="where the files will be: https://.../{version}")
     parser.add_argument("--image", default="", help="the image in its registry, without a tag")
+    parser.add_argument("--manual", default="", help="the URL at which the manual is published")
 
 
 def _replace(path: Path, old: str, new: str) -> None:

@@ -7,9 +7,19 @@ from pathlib import Path
 import pytest
 
 import backstay
-from tools.release.names import CHANGES, PAGES, ROOT, NamesFailed, changes_of, chosen_names, read_names, write_names
+from tools.release.names import (
+    CHANGES,
+    PAGES,
+    ROOT,
+    RULES,
+    NamesFailed,
+    changes_of,
+    chosen_names,
+    read_names,
+    write_names,
+)
 
-NAMING = ("pyproject.toml", "src/backstay/__init__.py", "deploy/chart/Chart.yaml", CHANGES, *PAGES)
+NAMING = ("pyproject.toml", "src/backstay/__init__.py", "deploy/chart/Chart.yaml", CHANGES, RULES, *PAGES)
 
 
 @pytest.fixture
@@ -21,8 +31,8 @@ def tree(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def chosen(tree: Path, version: str, downloads: str = "", image: str = "") -> None:
-    names = chosen_names(tree, argparse.Namespace(version=version, downloads=downloads, image=image))
+def chosen(tree: Path, version: str, downloads: str = "", image: str = "", manual: str = "") -> None:
+    names = chosen_names(tree, argparse.Namespace(version=version, downloads=downloads, image=image, manual=manual))
     write_names(tree, names, "2026-12-24")
 
 
@@ -55,6 +65,17 @@ def test_every_file_names_the_new_version_and_the_addresses_of_a_fork(tree: Path
         assert before.image not in text
     chosen(tree, "7.9.0")
     assert "https://files.example/v7.9.0/" in (tree / "docs/guide/install.md").read_text("utf-8")
+
+
+def test_the_runbook_urls_point_to_the_manual_of_a_fork(tree: Path) -> None:
+    before = read_names(tree)
+    with pytest.raises(NamesFailed, match="MANUAL must be"):
+        chosen(tree, "7.8.9", manual="fork.example/manual")
+    chosen(tree, "7.8.9", manual="https://fork.example/manual/")
+    chosen(tree, "7.9.0")
+    rules = (tree / RULES).read_text("utf-8")
+    assert before.manual not in rules
+    assert rules.count("runbook_url: https://fork.example/manual/guide/runbooks/#") == rules.count("- alert: ")
 
 
 @pytest.mark.parametrize("planned", ["7.8.9", "0.1.0"])

@@ -1,10 +1,10 @@
-# Alerts on the metrics of `backstay run` (docs/reference/metrics.md). Load it with `rule_files`.
-# They fire on the troubles that `backstay status` shows, never on its notes. Only BackstayTimerDead and the two rules about
-# silence watch the metrics themselves.
-# A series that ends, because its host is gone, counts for seven more days as it last was: silence is an alarm.
-# A cluster that is given up needs a silence for these days.
-# `backstay silence` defers the alerts about unavailability. Their reference to ALERTS keeps an alert firing that began before it.
-# The label `config` tells clusters of the same name apart. If your targets have a label `cluster`, set `honor_labels: true`.
+# Alerting rules for the metrics of `backstay run` (docs/reference/metrics.md). Load this file with `rule_files`.
+# The rules fire on the problems that `backstay status` reports, but not on its informational notes. Only BackstayTimerDead,
+# BackstaySilent and BackstayHostSilent monitor the metrics pipeline itself.
+# If a host stops reporting, its last values are used for seven more days, so that the outage still triggers alerts.
+# After you decommission a cluster, silence its alerts for those seven days.
+# `backstay silence` defers availability alerts. These rules refer to ALERTS so that an alert that was already firing keeps firing.
+# The `config` label distinguishes clusters with the same name. If your targets have a `cluster` label, set `honor_labels: true`.
 groups:
   - name: backstay
     rules:
@@ -26,14 +26,16 @@ groups:
         expr: time() - max by (cluster, config) (last_over_time(backstay_last_success_timestamp_seconds[7d])) > on (cluster, config) max by (cluster, config) (last_over_time(backstay_promised_rpo_seconds[7d]))
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: more would be lost now than was promised"
-          description: "No copy has a recent backup. `backstay status --cluster '{{ $labels.cluster }}'` says why."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: RPO exceeded, no successful backup for {{ $value | humanizeDuration }}"
+          description: "The latest backup in every repository is older than the RPO. Run `backstay status --cluster '{{ $labels.cluster }}'` to find the cause."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstayrpobreached
       - alert: BackstayNotRunning
         expr: time() - max by (cluster, config) (last_over_time(backstay_next_run_timestamp_seconds[7d])) > 300 and on (cluster, config) (time() - max by (cluster, config) (last_over_time(backstay_last_success_timestamp_seconds[7d])) > on (cluster, config) max by (cluster, config) (last_over_time(backstay_promised_rpo_seconds[7d])))
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: a backup is overdue and no run has started"
-          description: "The timer, its host or its pod is gone. Start `backstay run --once --cluster '{{ $labels.cluster }}'` there."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: RPO exceeded and the scheduled backup is more than 5 minutes overdue"
+          description: "The backup timer, host or pod may be down. Run `backstay run --once --cluster '{{ $labels.cluster }}'` on the backup host."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstaynotrunning
       - alert: BackstayTimerDead
         expr: >-
           (time() - max by (cluster, config, role) (last_over_time(backstay_report_deadline_timestamp_seconds[7d])) > 600)
@@ -42,14 +44,17 @@ groups:
             unless on (cluster, config, role) ALERTS{alertname="BackstayTimerDead", alertstate="firing"})
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the next run of the {{ $labels.role }} is more than 10 minutes overdue"
-          description: "Its timer, CronJob or service has stopped, or a run hangs. Check it with `systemctl list-timers 'backstay*'` or `kubectl get cronjobs -A`."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the scheduled backstay {{ $labels.role }} run is more than 10 minutes overdue"
+          description: "The timer, CronJob or service has stopped, or a run is stuck. Check with `systemctl list-timers 'backstay*'` or `kubectl get cronjobs -A`."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstaytimerdead
       - alert: BackstayNothingSaved
         expr: max by (cluster, config) (last_over_time(backstay_promised_rpo_seconds[7d])) unless on (cluster, config) last_over_time(backstay_last_success_timestamp_seconds[7d])
         for: 30m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: nothing was ever saved"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: no successful backup has been recorded"
+          description: "backstay has been reporting metrics for this cluster for at least 30 minutes, but no backup has succeeded. Run `backstay run --now --cluster '{{ $labels.cluster }}'` to see the error."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstaynothingsaved
       - alert: BackstayTrouble
         expr: >-
           (max by (cluster, config, copy, code) (backstay_trouble) > 0)
@@ -59,8 +64,9 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: a promise does not hold: {{ $labels.code }} {{ $labels.copy }}"
-          description: "`backstay status --cluster '{{ $labels.cluster }}'` has the details and the next step."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: backup problem {{ $labels.code }}{{ with $labels.copy }} in repository {{ . }}{{ end }} has persisted for 15 minutes"
+          description: "Run `backstay status --cluster '{{ $labels.cluster }}'` for details and the recommended action."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstaytrouble
       - alert: BackstayEtcdTrouble
         expr: >-
           (max by (cluster, config, code) (backstay_etcd_trouble) > 0)
@@ -69,8 +75,9 @@ groups:
             unless on (cluster, config, code) ALERTS{alertname="BackstayEtcdTrouble", alertstate="firing"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: etcd needs attention: {{ $labels.code }}"
-          description: "`backstay status --cluster '{{ $labels.cluster }}'` has the details and the next step."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: etcd health check reported {{ $labels.code }}"
+          description: "Run `backstay status --cluster '{{ $labels.cluster }}'` for details and the recommended action."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstayetcdtrouble
       - alert: BackstaySilent
         expr: >-
           absent(backstay_last_run_timestamp_seconds)
@@ -80,8 +87,9 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: "no cluster says anything of its backups"
-          description: "No agent runs, or nobody collects what it writes: see `metrics_dir` and `push_to` in backstay.toml."
+          summary: "No backstay metrics have been received from any cluster for 15 minutes"
+          description: "Either no backup agent is running, or its metrics are not being collected. Check `metrics_dir` and `push_to` in backstay.toml."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstaysilent
       - alert: BackstayHostSilent
         expr: >-
           (max by (cluster, config, role) (last_over_time(backstay_last_run_timestamp_seconds[7d])) unless on (cluster, config, role) backstay_last_run_timestamp_seconds)
@@ -91,8 +99,9 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the {{ $labels.role }} says nothing any more"
-          description: "Its host, its exporter or its timer is gone."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: no metrics have been received from the backstay {{ $labels.role }} for 15 minutes"
+          description: "The host, its metrics exporter or its timer may be down."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstayhostsilent
       - alert: BackstayClusterUnreadable
         expr: >-
           (backstay_source_up == 0 and on (cluster, config) backstay_trouble{code="attempt-failed"})
@@ -102,8 +111,9 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the cluster could not be read"
-          description: "Runs try again by themselves. `backstay doctor` on a control plane names the cause."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: backups have been unable to read from etcd for 5 minutes"
+          description: "backstay retries automatically. Run `backstay doctor` on a control-plane node to diagnose the cause."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstayclusterunreadable
       - alert: BackstayCopyDown
         expr: >-
           (backstay_copy_up == 0 and on (cluster, config, copy) backstay_trouble{code="attempt-failed"})
@@ -113,43 +123,52 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the copy {{ $labels.copy }} accepts no backups"
-          description: "The others go on. `backstay run --now --cluster '{{ $labels.cluster }}'` names the error."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: backups to repository {{ $labels.copy }} have been failing for 15 minutes"
+          description: "Backups to any other repositories continue. Run `backstay run --now --cluster '{{ $labels.cluster }}'` to see the error."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstaycopydown
       - alert: BackstayTooFewCopies
         expr: max by (cluster, config) (backstay_trouble{code="copies-missing"})
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: fewer than two repositories are up to date"
-          description: "`backstay status --cluster '{{ $labels.cluster }}'` names what is missing."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: fewer than two repositories have been up to date for the last hour"
+          description: "Run `backstay status --cluster '{{ $labels.cluster }}'` to see which repositories are out of date."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstaytoofewcopies
       - alert: BackstayVerificationOld
         expr: max by (cluster, config, copy) (backstay_trouble{code="verification-old"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: no backup of {{ $labels.copy }} was verified for 30 days"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: no backup in repository {{ $labels.copy }} has been verified in the last 30 days"
+          description: "Run `backstay verify REPO --all --identity FILE`, then check the log of `backstay run` to find out why scheduled verification has stopped."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstayverificationold
       - alert: BackstayNotMaintained
         expr: max by (cluster, config) (backstay_trouble{code=~"drill-overdue|deletion-overdue"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: no host has made drills or deleted expired backups for days"
-          description: "Nothing is rebuilt, merged or swept. Start `backstay run --once` with an identity."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: restore tests or pruning of expired backups are overdue by several days"
+          description: "Repository maintenance is not running. Run `backstay run --once --identity FILE` on the maintenance host."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstaynotmaintained
       - alert: BackstayRTOBreached
         expr: max by (cluster, config) (backstay_trouble{code="rto-breached"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the last proven restore took longer than was promised"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the last restore test took longer than the RTO"
+          description: "Run `backstay status --cluster '{{ $labels.cluster }}'` to compare the measured restore time with the RTO."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstayrtobreached
       - alert: BackstayPointsDisputed
         expr: max by (cluster, config, copy) (backstay_trouble{code="points-disputed"})
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: somebody has marked backups of {{ $labels.copy }} that the tier keeps"
-          description: "They still exist. `backstay list REPO` names the host that did it, `backstay retention undelete` brings them back."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: backups in repository {{ $labels.copy }} were marked for deletion in violation of the retention policy"
+          description: "The backups have not been deleted. Run `backstay list REPO --expired` to see which host marked them, and `backstay retention undelete` to keep them."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstaypointsdisputed
       - alert: BackstayPointsVanished
         expr: max by (cluster, config, copy) (backstay_trouble{code="points-vanished"})
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: many backups of {{ $labels.copy }} have disappeared"
-          description: "Retention deletes at most a fifth at a time. Run `backstay check REPO` and `backstay list REPO --expired`."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: more than 20% of the backups in repository {{ $labels.copy }} have disappeared since the previous run"
+          description: "Scheduled retention never deletes more than 20% of the backups at once. Investigate with `backstay check REPO` and `backstay list REPO --expired`."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstaypointsvanished
       - alert: BackstayArchiveBehind
         expr: >-
           (max by (cluster, config, copy) (backstay_trouble{code=~"archive-behind|archive-failing"}))
@@ -159,17 +178,20 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the archive in {{ $labels.copy }} has stored nothing for minutes"
-          description: "The newest moments are only on the host of the archive, or lost. Its process names the problem."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: continuous archiving to repository {{ $labels.copy }} has been failing or lagging for 10 minutes"
+          description: "Recent etcd changes have not reached the repository; they exist only on the archiving host or were not captured. Check the log of the archiving service for the cause."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstayarchivebehind
       - alert: BackstayArchiveHole
         expr: max by (cluster, config, copy) (backstay_trouble{code="archive-gap"})
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the archive in {{ $labels.copy }} has a hole"
-          description: "`backstay list REPO --archive` shows its ends. The archive goes on from the next backup."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the change archive in repository {{ $labels.copy }} has a gap"
+          description: "Point-in-time recovery is not possible within the gap, which extends to the next backup. Run `backstay list REPO --archive` to see the affected time range."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstayarchivehole
       - alert: BackstayArchiveWaiting
         expr: backstay_archive_waiting_bytes > 1073741824 and on (cluster, config, copy) backstay_trouble{code=~"archive-behind|archive-failing"}
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: more than 1 GiB of the archive cannot be sent to {{ $labels.copy }}"
-          description: "At 2 GiB all of it is dropped. Find out why the storage takes nothing."
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: the archive upload backlog for repository {{ $labels.copy }} exceeds 1 GiB"
+          description: "The entire backlog is discarded when it reaches 2 GiB. Find out why uploads to the storage are failing."
+          runbook_url: https://docs.example/backstay/guide/runbooks/#backstayarchivewaiting
