@@ -11,7 +11,9 @@ def files_in(directory: Path) -> list[Path]:
     """Return the configuration files in `directory`. Raises `ConfigurationNotFound` if there are none."""
     found = sorted(path for path in file_status.glob(directory, "*.toml") if file_status.is_file(path))
     if not found:
-        raise errors.ConfigurationNotFound("the directory has no configuration file (`*.toml`)", where=str(directory))
+        raise errors.ConfigurationNotFound(
+            "the directory does not contain a configuration file (`*.toml`)", where=str(directory)
+        )
     return found
 
 
@@ -33,7 +35,7 @@ def file_of_cluster(config: str, cluster: str) -> Path | None:
             next_step="specify one of these files with --config",
         )
     raise errors.Usage(
-        f"no configuration in this directory has the cluster {cluster!r}",
+        f"no configuration file in this directory defines the cluster {cluster!r}",
         where=config,
         next_step=f"specify one of these clusters: {', '.join(name for names in clusters.values() for name in names)}",
     )

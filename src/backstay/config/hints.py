@@ -8,18 +8,18 @@ from backstay.config.problems import PAGE, KeyPath, nearest
 from backstay.text.odd_characters import odd_character
 
 _SYNTAX_HINTS = (
-    ("Cannot overwrite", "remove one of the two"),
-    ("Cannot declare", "put the keys of both under one header, or give one of them another name"),
-    ("Expected '=' after a key", 'write key = "value"'),
-    ("Invalid statement", 'write key = "value", or a line such as [clusters.etcd]'),
-    ("Invalid value", 'write text in quotes: key = "value"'),
+    ("Cannot overwrite", "remove the duplicate"),
+    ("Cannot declare", "merge the two tables, or rename one of them"),
+    ("Expected '=' after a key", 'use the form key = "value"'),
+    ("Invalid statement", 'use key = "value" or a table header such as [clusters.etcd]'),
+    ("Invalid value", 'put strings in quotes: key = "value"'),
     ("Unclosed array", "close the list with ]"),
-    ("Unclosed inline table", "close it with }"),
+    ("Unclosed inline table", "close the table with }"),
     ("at the end of a table declaration", "close the header with ]"),
-    ("Unterminated string", "close the text with its quote"),
-    ("Illegal character", "close the text with its quote, on the same line"),
-    ("Expected newline", "write one key on each line, and text in quotes"),
-    ("escaped", "write \\\\ for a backslash"),
+    ("Unterminated string", "add the closing quote"),
+    ("Illegal character", "add the closing quote on the same line"),
+    ("Expected newline", "put each key on a separate line, and quote strings"),
+    ("escaped", "escape backslashes as \\\\"),
 )
 _OTHER_FORMATS = (
     (re.compile(r"\s*(?:- )?[\w.-]+:(?:\s|$)|---"), "YAML"),
@@ -41,11 +41,11 @@ def syntax_mistake(text: str, problem: str) -> tuple[int, str, str]:
     what, next_step = odd_character(written)
     other = next((name for start, name in _OTHER_FORMATS if start.match(written)), "")
     if other and not what:
-        return line, f"this line is {other}", 'write key = "value" below a line such as [clusters.etcd]'
+        return line, f"this line is {other}", 'use key = "value" under a table header such as [clusters.etcd]'
     if found := _TWICE.match(problem):
         table = ".".join(part.strip(" '\"") for part in found[1].split(","))
         return line, f"the table [{table}] appears twice", next_step or hint
-    return line, _PLACE.sub("", problem) + (f": the line has {what}" if what else ""), next_step or hint
+    return line, _PLACE.sub("", problem) + (f": the line contains {what}" if what else ""), next_step or hint
 
 
 class Instead(NamedTuple):
@@ -75,19 +75,19 @@ def instead_of(path: KeyPath, key: str, keys: Mapping[str, Collection[str]]) -> 
 def _source_of_secret(section: str, key: str) -> str:
     """Where backstay gets the secret from. With BACKSTAY_PASSPHRASE, `run` would make no backups, so no hint names it."""
     if section == "repositories" and "pass" in key:
-        return "`backstay run` needs no passphrase, and reads the password of an SFTP server from the environment"
+        return "`backstay run` does not need a passphrase, and reads SFTP passwords from the environment"
     if section == "repositories":
-        return "the keys of a bucket are read from the environment, as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+        return "bucket credentials are read from the environment variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
     if section == "clusters" and "pass" in key:
-        return "the password is read from the environment, as BACKSTAY_PASSWORD"
+        return "the password is read from the environment variable BACKSTAY_PASSWORD"
     return "backstay reads secrets from the environment"
 
 
 def _home_of(key: str, keys: Mapping[str, Collection[str]]) -> str:
     """The right place in the file for a key that is in the wrong table; empty if no table has such a key."""
     if key in keys[""] and key not in keys:
-        return "move the key to the beginning of the file, above all lines with [brackets]"
+        return "move the key to the top of the file, before the first table header"
     if key in keys["tiers"]:
-        return f'write {key} = ... below a line [tiers.own], with like = "production", and tier = "own" in the cluster'
+        return f'set {key} = ... in a [tiers.own] table with like = "production", and set tier = "own" for the cluster'
     table = next((section for section in ("repositories", "clusters") if key in keys[section]), "")
-    return f"move the key below a line [{table}.NAME]" if table else ""
+    return f"move the key into a [{table}.NAME] table" if table else ""

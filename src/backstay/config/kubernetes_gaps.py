@@ -29,9 +29,9 @@ def kubernetes_gaps(cluster: Cluster) -> list[str]:
     if not cluster.companions and not cluster.keys_elsewhere:
         setting = f'`companions = ["{layouts[0]}"]`' if layouts[0] in LAYOUTS else "their paths to `companions`"
         gaps.append(
-            "the backups do not include the control-plane files, which a recovery on a new machine needs; add "
-            f"{setting}, or `keys_elsewhere = true` if you keep them elsewhere"
+            "the backups do not include the control-plane files, which are required to recover on a new machine; add "
+            f"{setting}, or set `keys_elsewhere = true` if you store them elsewhere"
         )
     if cluster.keep_changes is None and cluster.tier.archive is None:
-        gaps.append('the changes between two backups are not saved; add `keep_changes = "7d"`')
+        gaps.append('changes between backups are not archived; add `keep_changes = "7d"`')
     return gaps

@@ -95,4 +95,7 @@ def unkept_changes(cluster: Cluster) -> str:
     """A sentence about what is at risk, if `keep_changes` cannot work for `cluster`; otherwise empty."""
     if cluster.keep_changes is None or cluster.tier.archived_for is not None:
         return ""
-    return f"plain files cannot keep changes, so up to {cluster.tier.rpo} of them are at risk; `keep_changes` needs a repository"
+    return (
+        f"plain files do not support change archiving, so up to {cluster.tier.rpo} of changes are at risk; "
+        "`keep_changes` requires a repository"
+    )

@@ -42,7 +42,7 @@ class Reading:
         if self.configuration is None:
             count = len(self.mistakes)
             raise errors.ConfigurationInvalid(
-                f"the configuration file has {counted(count, 'mistake')}",
+                f"the configuration file contains {counted(count, 'error')}",
                 where=f"{file}:{self.mistakes[0].line}",
                 why="\n".join(mistake.text(file) for mistake in self.mistakes),
             )
@@ -54,7 +54,9 @@ def check_file(path: Path) -> Reading:
     reading = read_file(path)
     if reading.configuration is None or reading.configuration != Configuration({}, {}, dict(BUILT_IN), None):
         return reading
-    return _unreadable(1, "the file is empty: perhaps a template failed", "write [clusters.NAME]")
+    return _unreadable(
+        1, "the file is empty, possibly because a template failed to render", "add a [clusters.NAME] table"
+    )
 
 
 def load(path: Path) -> Configuration:
@@ -82,13 +84,13 @@ def read(content: bytes) -> Reading:
     try:
         text = text_with_newlines(content)
     except UnicodeDecodeError as problem:
-        return _unreadable(undecodable_line(problem), "it is not UTF-8", SAVE_AS_UTF_8)
+        return _unreadable(undecodable_line(problem), "the file is not valid UTF-8", SAVE_AS_UTF_8)
     if len(content) > LARGEST_FILE:
-        return _unreadable(1, f"it is larger than {LARGEST_FILE} bytes", "name a configuration file")
+        return _unreadable(1, f"the file is larger than {LARGEST_FILE} bytes", "specify a configuration file")
     for number, line in enumerate(text.split("\n"), start=1):
         if len(line) > LONGEST_LINE:
             return _unreadable(
-                number, f"the line has more than {LONGEST_LINE} characters", "put each element on its own line"
+                number, f"the line is longer than {LONGEST_LINE} characters", "put each element on a separate line"
             )
         if _LONG_KEY.match(line):
             return _unreadable(number, f"the key has more than {MOST_KEY_PARTS} parts", f"see {PAGE}")
@@ -96,7 +98,7 @@ def read(content: bytes) -> Reading:
         document = tomllib.loads(text)
         lines = lines_of_keys(text)
     except RecursionError:
-        return _unreadable(1, "its values are nested too deeply", f"see {PAGE}")
+        return _unreadable(1, "values are nested too deeply", f"see {PAGE}")
     except ValueError as problem:
         return _unreadable(*syntax_mistake(text, str(problem)))
     reader = DocumentReader(lines)

@@ -46,7 +46,7 @@ class Wrongs(Exception):
     """Several wrong elements of one list, by their index."""
 
     def __init__(self, by_index: Mapping[int, Wrong]) -> None:
-        super().__init__("several elements are wrong")
+        super().__init__("several elements are invalid")
         self.by_index = by_index
 
 

@@ -19,7 +19,7 @@ from backstay.runtime import file_status, machine
 
 NAME = "backstay.toml"
 VARIABLE = "BACKSTAY_CONFIG"
-_AS_ROOT = "run the command with sudo, or as a user who may read this directory"
+_AS_ROOT = "run the command with sudo or as a user who can read this directory"
 
 
 def candidates(environment: Mapping[str, str], directory: Path) -> tuple[Path, ...]:
@@ -38,29 +38,29 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
             whole = os.path.abspath(path)
             if os.path.isdir(path):
                 step = (
-                    "name one of its files: this command reads only one configuration"
+                    "specify one of its files, because this command reads only one configuration file"
                     if any(file_status.glob(path, "*.toml"))
                     else ""
                 )
                 if os.path.isfile(path / NAME):
-                    step = f"name the file in it: `{fragment('{}', path / NAME)}`"
+                    step = f"specify the file: `{fragment('{}', path / NAME)}`"
                 raise errors.ConfigurationNotFound(
                     f"`{text}` is a directory, not a configuration file",
                     where=whole,
-                    why=f"{origin} names this directory",
+                    why=f"this directory was specified by {origin}",
                     next_step=step,
                 )
             if _is_hidden(path):
                 raise errors.ConfigurationNotFound(
-                    f"this user may not read the directory of the configuration file `{text}`",
+                    f"you do not have permission to read the directory that contains the configuration file `{text}`",
                     where=whole,
                     next_step=_AS_ROOT,
                 )
             raise errors.ConfigurationNotFound(
                 f"the configuration file `{text}` does not exist",
                 where=whole,
-                why=f"{origin} names this file",
-                next_step="write the absolute path of the file" if not text.startswith("/") else "",
+                why=f"this file was specified by {origin}",
+                next_step="specify the absolute path of the file" if not text.startswith("/") else "",
             )
     paths = candidates(environment, directory)
     for path in paths:
@@ -70,16 +70,16 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
     hidden = [place for place in paths if _is_hidden(place)]
     if own := _of_sudo_user(environment):
         raise errors.ConfigurationNotFound(
-            "backstay found no configuration file for root",
+            "no configuration file was found for root",
             where=str(paths[0]),
-            why=f"`{own}` is in the home directory of {environment['SUDO_USER']}, but under `sudo` backstay searches the home "
-            "directory of root",
+            why=f"`{own}` is in the home directory of {environment['SUDO_USER']}, but under `sudo`, backstay searches "
+            "root's home directory",
             next_step=f"add `{fragment('--config {}', own)}`",
         )
     raise errors.ConfigurationNotFound(
-        "backstay found no configuration file",
+        "no configuration file was found",
         where=str(hidden[0] if hidden else paths[0]),
-        why=f"this user may not read the directory `{hidden[0].parent}`"
+        why=f"you do not have permission to read the directory `{hidden[0].parent}`"
         if hidden
         else f"none of these files exists: {', '.join(map(str, paths))}",
         next_step=_AS_ROOT if hidden else "",

@@ -61,7 +61,11 @@ class DocumentReader:
         if not isinstance(entries, dict):
             self.note(
                 (section,),
-                Wrong(f"`{section}` must be a table", f"tables {example}", f"begin each table with the line {example}"),
+                Wrong(
+                    f"`{section}` must be a table",
+                    f"tables {example}",
+                    f"start each table with a header such as {example}",
+                ),
             )
             return {}
         found: dict[str, Any] = {}
@@ -85,8 +89,8 @@ class DocumentReader:
     def tier(self, path: KeyPath, table: Mapping[str, Any]) -> Tier | None:
         name = path[-1]
         if name in BUILT_IN:
-            hint = f'name the tier own-{name}, and write like = "{name}" in it'
-            self.note(path, Wrong(f"`{name}` is a built-in tier, which cannot be changed", "another name", hint))
+            hint = f'rename the tier to own-{name} and set like = "{name}" in it'
+            self.note(path, Wrong(f"`{name}` is a built-in tier and cannot be modified", "a different name", hint))
             return None
         required = required_keys(table)
         fields = self.keys(path, table, TIER_SETTINGS, required=required)
@@ -95,26 +99,26 @@ class DocumentReader:
         try:
             return tier_of(name, fields)
         except Contradiction as problem:
-            self.note((*path, problem.key), Wrong(str(problem), "values that fit together", problem.hint))
+            self.note((*path, problem.key), Wrong(str(problem), "compatible values", problem.hint))
             return None
 
     def repository(self, path: KeyPath, table: Mapping[str, Any]) -> RepositoryEntry | None:
         fields = self.keys(path, table, SECTIONS["repositories"])
         plain = fields.get("form") is Form.PLAIN
         if plain and "recipients" not in table:
-            self.missing(path, "recipients", 'recipients that can read its files: write recipients = ["age1..."]')
+            self.missing(path, "recipients", 'recipients that can decrypt its files: set recipients = ["age1..."]')
         if "recipients" in table and ("form" not in table or fields.get("form") is Form.REPOSITORY):
-            problem = "the recipients of a repository are stored in the repository, not in this file"
-            hint = 'remove `recipients` and use `backstay recipient add`, or write form = "plain"'
-            self.note((*path, "recipients"), Wrong(problem, '`recipients` only together with `form = "plain"`', hint))
+            problem = "a repository's recipients are stored in the repository itself, not in this file"
+            hint = 'remove `recipients` and use `backstay recipient add`, or set form = "plain"'
+            self.note((*path, "recipients"), Wrong(problem, '`recipients` only with `form = "plain"`', hint))
         if not plain and "every" in table and not ("form" in table and "form" not in fields):
-            problem = "the tier of a cluster sets how often a repository gets backups"
+            problem = "the backup interval for a repository is set by the cluster's tier"
             self.note(
                 (*path, "every"),
                 Wrong(
                     problem,
-                    '`every` only together with `form = "plain"`',
-                    "remove `every`, or choose another tier for the cluster",
+                    '`every` only with `form = "plain"`',
+                    "remove `every`, or choose a different tier for the cluster",
                 ),
             )
         for key in ("lock", "requires_copy"):
@@ -126,9 +130,9 @@ class DocumentReader:
         every, keep = fields.get("every"), fields.get("keep")
         if every is not None and keep is not None and keep.length < every.length:
             problem = f"files are kept for {keep}, but a new file is written only every {every}"
-            self.note((*path, "keep"), Wrong(problem, f"at least {every}", f'write keep = "{every}" or longer'))
+            self.note((*path, "keep"), Wrong(problem, f"at least {every}", f'set keep = "{every}" or longer'))
         if plain and "identity" in table:
-            problem = "`identity` has no effect on plain files: to open them, use age or gpg"
+            problem = "`identity` has no effect on plain files, which you decrypt with age or gpg"
             self.note((*path, "identity"), Wrong(problem, "`identity` only for repositories", "remove `identity`"))
         return RepositoryEntry(path[-1], **fields) if "location" in fields else None
 
@@ -136,8 +140,8 @@ class DocumentReader:
         first: dict[tuple[object, ...], str] = {}
         for name, entry in repositories.items():
             if entry is not None and (other := first.setdefault(location_key(entry.location), name)) != name:
-                problem = f"the repository `{other}` has the same location, so the two are only one copy"
-                hint = f"remove one of the two repositories, or give `{name}` another location"
+                problem = f"repository `{other}` has the same location, so the two do not provide separate copies"
+                hint = f"remove one of the two repositories, or give `{name}` a different location"
                 self.note(
                     ("repositories", name, "location"), Wrong(problem, "a different location for each repository", hint)
                 )
@@ -191,22 +195,22 @@ class DocumentReader:
             return
         whole = [repository_entry for repository_entry in known if repository_entry.form is Form.REPOSITORY]
         if whole and all(repository_entry.keeps(tier).length < tier.keep.length for repository_entry in whole):
-            problem = f"the tier `{tier.name}` keeps backups for {tier.keep}, but all of these repositories delete them earlier"
-            hint = f'in one of these repositories, remove `keep`, or write keep = "{tier.keep}"'
+            problem = (
+                f"tier `{tier.name}` retains backups for {tier.keep}, but all of these repositories delete them sooner"
+            )
+            hint = f'in one of these repositories, remove `keep` or set keep = "{tier.keep}"'
             self.note((*path, "repositories"), Wrong(problem, f"a repository that keeps backups for {tier.keep}", hint))
         for entry in whole:
             if entry.keeps(tier).length < tier.every.length:
                 problem = (
-                    f"`{entry.name}` keeps backups for {entry.keep}, but a new backup is made only every {tier.every}"
+                    f"`{entry.name}` keeps backups for {entry.keep}, but a new backup is taken only every {tier.every}"
                 )
-                hint = f'write keep = "{tier.every}" or longer in [repositories.{entry.name}]'
-                self.note(
-                    (*path, "repositories"), Wrong(problem, f"backups that are kept for at least {tier.every}", hint)
-                )
+                hint = f'set keep = "{tier.every}" or longer in [repositories.{entry.name}]'
+                self.note((*path, "repositories"), Wrong(problem, f"a retention period of at least {tier.every}", hint))
             if entry.requires_copy and len(whole) == 1:
                 problem = (
-                    f"`{entry.name}` deletes only backups that a second repository has too, "
-                    f"but this cluster has no second repository"
+                    f"`{entry.name}` deletes only backups that also exist in a second repository, but this cluster "
+                    "does not have one"
                 )
                 hint = f"add a second repository to the cluster, or remove `requires_copy` from [repositories.{entry.name}]"
                 self.note((*path, "repositories"), Wrong(problem, "a second repository", hint))
@@ -219,7 +223,7 @@ class DocumentReader:
         always_required = (key for key, setting in settings.items() if setting.is_required)
         for key in (*always_required, *required):
             if key not in table and key not in meant:
-                rest = 'or like = "production" for all missing keys' if path[0] == "tiers" else f"see {PAGE}"
+                rest = 'or like = "production" to inherit all missing keys' if path[0] == "tiers" else f"see {PAGE}"
                 self.missing(path, key, f"write {key} = ..., {rest}")
         found: dict[str, Any] = {}
         for key in table:
@@ -286,9 +290,9 @@ def without_name(section: str, entries: Mapping[str, Any], known: Collection[str
     own = entries.get("name")
     name = own if isinstance(own, str) and own.isascii() and own.isalnum() else _EXAMPLES[section]
     return Wrong(
-        f"the table [{section}] has keys, but no name",
+        f"the table [{section}] contains keys but does not have a name",
         f"a table [{section}.NAME]",
-        f"write the line [{section}.{name}]",
+        f"use the header [{section}.{name}]",
     )
 
 
@@ -306,15 +310,15 @@ def divided(section: str, name: str) -> Wrong:
     """The mistake of a name that contains dots and has no quotes."""
     return Wrong(
         f"the name {shown(name)} contains a dot",
-        "such a name in quotes",
-        f"write the line [{section}.{json.dumps(name)}]",
+        "a quoted name",
+        f"use the header [{section}.{json.dumps(name)}]",
     )
 
 
 def not_a_table(section: str, name: str, entry: object) -> Wrong:
     """The mistake of an entry that is a single value, such as the location of a repository."""
-    hint = f"begin the table with the line [{section}.{name}]"
+    hint = f"start the table with the header [{section}.{name}]"
     if section == "repositories" and isinstance(entry, str) and "/" in entry:
-        hint += ", and write location = ... below it"
+        hint += "and set location = ... under it"
     what = "the value" if isinstance(entry, str) and "@" in entry else shown(entry)  # it may contain a password
     return Wrong(f"{what} is not a table", f"a table [{section}.NAME]", hint)

@@ -103,23 +103,23 @@ def _repository_lines(name: str, location: str, identity: str) -> Iterator[str]:
     yield f"\n[repositories.{_key(name)}]"
     yield f"location = {_toml(location)}"
     if identity:
-        yield f"identity = {_toml(identity)}  # opens the backups; needed only where you restore"
-    yield '# site = "..."  # where this storage is; keep backups at two sites'
+        yield f"identity = {_toml(identity)}  # private key; required only for restores"
+    yield '# site = "..."  # physical location of this storage; keep backups at two sites'
 
 
 def _lines(options: ClusterSettings) -> Iterator[str]:
-    yield "# Settings of backstay. After a change: backstay config check"
+    yield "# backstay configuration. After editing, validate it with: backstay config check"
     if options.receivers:
-        yield f"alert = {_toml(_one_or_list(options.receivers))}  # is told when backups fail, and when they work again"
+        yield f"alert = {_toml(_one_or_list(options.receivers))}  # notified when backups fail and when they recover"
     else:
-        yield '# alert = "ops@example.org"  # is told when backups fail; also https://HOOK, or the path of a program'
+        yield '# alert = "ops@example.org"  # where to send alerts: an email address, webhook URL or executable path'
     if options.metrics_dir:
-        yield f"metrics_dir = {_toml(options.metrics_dir)}  # node_exporter finds the metrics of each run there"
+        yield f"metrics_dir = {_toml(options.metrics_dir)}  # directory of the node_exporter textfile collector"
     if options.state_directory:
-        yield f"state_dir = {_toml(options.state_directory)}  # has the key that signs the backups of this host"
+        yield f"state_dir = {_toml(options.state_directory)}  # contains this host's signing key"
     if options.changes:
         yield f"\n[tiers.{OWN_TIER}]"
-        yield f"like = {_toml(options.tier)}  # supplies the values that are not set below"
+        yield f"like = {_toml(options.tier)}  # provides defaults for the values not set below"
         yield from (f"{key} = {_toml(value)}" for key, value in options.changes.items())
     for name, location in options.repositories.items():
         yield from _repository_lines(name, location, options.identity)
@@ -134,18 +134,18 @@ def _lines(options: ClusterSettings) -> Iterator[str]:
     tier = BUILT_IN.get(tier_name)
     yield f"tier = {_toml(tier_name)}" + (f"  # {promise_text(tier)}" if tier is not None else "")
     yield f"repositories = {_toml(list(options.repositories))}"
-    yield "maintain = true  # this host also runs a drill each day, and deletes expired backups"
+    yield "maintain = true  # also run a daily drill (restore test) and delete expired backups on this host"
     if options.keeps_changes:
-        yield 'keep_changes = "7d"  # each run also stores what has changed since the last one; remove this line to stop that'
+        yield 'keep_changes = "7d"  # archive the changes since the previous run; remove this line to disable'
     if options.companions:
-        yield f"companions = {_toml(options.companions)}  # stores certificates, manifests and tokens with each backup"
+        yield f"companions = {_toml(options.companions)}  # include certificates, manifests and tokens in each backup"
 
 
 def promise_text(tier: Tier) -> str:
     """Describe a tier in words, and name the other tiers."""
     return (
-        f"a backup every {tier.every}, kept {tier.keep}; "
-        f"other tiers: {', '.join(tier_name for tier_name in BUILT_IN if tier_name != tier.name)}"
+        f"a backup every {tier.every}, kept for {tier.keep}; other tiers: "
+        f"{', '.join(tier_name for tier_name in BUILT_IN if tier_name != tier.name)}"
     )
 
 

@@ -56,7 +56,7 @@ def tier_of(name: str, fields: Mapping[str, Any]) -> Tier:
     every, rpo = parts.get("every"), parts.get("rpo")
     if schedule is not None:
         if "every" in fields:
-            raise Contradiction("the tier has both `every` and `schedule`", "every", "remove one of the two")
+            raise Contradiction("the tier sets both `every` and `schedule`", "every", "remove one of them")
         every, rpo = Period.of(schedule.shortest_pause), Period.of(max(schedule.rpo, SHORTEST_RPO))
     assert every is not None
     assert rpo is not None
@@ -77,18 +77,18 @@ def _thinning(fields: Mapping[str, Any], every: Period) -> Thinning | None:
     counts = tuple(Count(word, number) for word in CALENDAR if (number := fields.get(f"keep_{word}")))
     thinning = Thinning((Rule(every, keep),) if isinstance(keep, Period) else keep, counts, fields.get("keep_last", 0))
     if thinning == Thinning():
-        raise Contradiction("every count is 0, so no backup would be kept", given[0], f"write {given[0]} = 7")
+        raise Contradiction("all counts are 0, so no backups would be kept", given[0], f"write {given[0]} = 7")
     return thinning
 
 
 def _correction(every: Period, keep: Period, rpo: Period, schedule: CronSchedule | None) -> tuple[str, str]:
     """How to correct a tier: the key to change, and the advice."""
     if rpo.length < SHORTEST_RPO:
-        return "rpo", f'write rpo = "{SHORTEST_RPO // timedelta(minutes=1)}m" or longer'
+        return "rpo", f'set rpo = "{SHORTEST_RPO // timedelta(minutes=1)}m" or longer'
     if schedule is not None and schedule.longest_pause >= rpo.length:
-        return "rpo", f"remove `rpo`: from this schedule follows an RPO of {Period.of(schedule.rpo)}"
+        return "rpo", f"remove `rpo`; this schedule implies an RPO of {Period.of(schedule.rpo)}"
     if every.length > rpo.length:
-        return "every", f'write every = "{rpo}" or shorter, or accept a longer loss with rpo = "{every}"'
+        return "every", f'set every = "{rpo}" or shorter, or relax the RPO with rpo = "{every}"'
     if keep.length >= every.length:
-        return "archive", f'write archive = "{keep}" or shorter'
-    return "keep", f'write keep = "{every}" or longer'
+        return "archive", f'set archive = "{keep}" or shorter'
+    return "keep", f'set keep = "{every}" or longer'

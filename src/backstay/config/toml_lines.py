@@ -106,7 +106,7 @@ def _end_of_value(text: str, position: int) -> tuple[int, list[int]]:
         if character in "\"'":
             string = _STRING.match(text, position)
             if string is None:
-                raise ValueError(f"the string at character {position + 1} of the file has no closing quote")
+                raise ValueError(f"the string at character {position + 1} of the file is missing its closing quote")
             position = string.end()
         elif character == "#":
             end = text.find("\n", position)

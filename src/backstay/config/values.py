@@ -32,13 +32,13 @@ lazy from backstay.text.time_zones import read_zone
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 _SITE_HINT = "the name of a site, such as a data centre"
-_PERIOD = "a period such as 15m, 6h, 30d"
-_RULES = "rules such as 1d:30d, which keeps one backup of each day for 30 days"
+_PERIOD = "a duration such as 15m, 6h or 30d"
+_RULES = "rules such as 1d:30d, which keeps one backup per day for 30 days"
 _LARGEST_COUNT = 1000
 _ENDPOINT = "endpoints such as https://10.0.0.11:2379"
-_RECIPIENT = "public recipients such as age1..., ssh-ed25519 ..."
-_RECEIVER = "a mail address, a web hook https://..., or the absolute path of a program"
-_COMPANION = "names of layouts such as kubeadm, and absolute paths"
+_RECIPIENT = "public keys such as age1... or ssh-ed25519 ..."
+_RECEIVER = "an email address, an https:// webhook URL or the absolute path of an executable"
+_COMPANION = "distribution names such as kubeadm, or absolute paths"
 _SECRET = "AGE-SECRET-KEY"
 _ENDLESS = ("forever", "always", "never", "unlimited", "infinite", "none", "all")
 _VARIABLE = re.compile(r"\$[({A-Za-z_]|\{[a-z_]+\}")
@@ -62,9 +62,9 @@ def text(value: object, expected: str = "text") -> str:
     """A text that is not empty."""
     if not isinstance(value, str):
         written = str(value).lower() if isinstance(value, bool | int | float) else "..."
-        raise Wrong(f"{shown(value)} is not a string", expected, f'write it in quotes: "{written}"')
+        raise Wrong(f"{shown(value)} is not a string", expected, f'put it in quotes: "{written}"')
     if not value.strip():
-        raise Wrong("the value is empty", expected, "write a value, or remove the key")
+        raise Wrong("the value is empty", expected, "set a value or remove the key")
     return value
 
 
@@ -74,8 +74,8 @@ def name(value: str, what: str) -> str:
         better = re.sub(r"[^A-Za-z0-9._-]+", "-", unicodedata.normalize("NFKC", value)).strip("-._")[:63] or what
         raise Wrong(
             f"{shown(value)} is not a valid name",
-            "a letter or digit, then letters, digits, `.`, `_` and `-`, at most 63 in all",
-            f"call it {better}",
+            "up to 63 letters, digits, `.`, `_` or `-`, starting with a letter or digit",
+            f"rename it to {better}",
         )
     return value
 
@@ -90,24 +90,28 @@ def site(value: object) -> str:
 def period(value: object) -> Period:
     """A length of time."""
     if isinstance(value, bool):
-        hint = 'write a time in quotes, such as "7d"' if value else "remove this line"
-        raise Wrong(f"{str(value).lower()} is not a length of time", _PERIOD, hint)
+        hint = 'use a quoted duration, such as "7d"' if value else "remove this line"
+        raise Wrong(f"{str(value).lower()} is not a valid duration", _PERIOD, hint)
     if isinstance(value, int):
         if value < 1:
-            raise Wrong(f"{value} is not a length of time", _PERIOD, 'write a time, such as "30d"')
-        hint = f'write "{value}d" if days are meant, or "{value}m" if minutes are meant'
-        raise Wrong(f"{value} has no unit", _PERIOD, hint)
+            raise Wrong(f"{value} is not a valid duration", _PERIOD, 'use a duration such as "30d"')
+        hint = f'use "{value}d" for days or "{value}m" for minutes'
+        raise Wrong(f"{value} is missing a unit", _PERIOD, hint)
     written = text(value, _PERIOD)
     try:
         return Period.parse(written)
     except ValueError as problem:
         if every := interval_of(written):
-            hint = f'write "{every}"; for fixed times, a tier has schedule = "0 2 * * *" instead of `every`'
-            raise Wrong(f"{shown(written)} is a schedule", _PERIOD, hint) from None
+            hint = (
+                f'use "{every}"; to back up at fixed times, set schedule = "0 2 * * *" in the tier instead of `every`'
+            )
+            raise Wrong(f"{shown(written)} is a schedule, not a duration", _PERIOD, hint) from None
         if written.strip().lower() in _ENDLESS:
-            raise Wrong(f"{shown(written)} is not a period", _PERIOD, 'write a long time, such as "10y"') from None
-        hint = problem.hint if isinstance(problem, InvalidLength) else "write whole minutes, such as 2m"
-        raise Wrong(f"{shown(written)} is not a period", _PERIOD, hint) from None
+            raise Wrong(
+                f"{shown(written)} is not a valid duration", _PERIOD, 'use a long duration, such as "10y"'
+            ) from None
+        hint = problem.hint if isinstance(problem, InvalidLength) else "use a whole number of minutes, such as 2m"
+        raise Wrong(f"{shown(written)} is not a valid duration", _PERIOD, hint) from None
 
 
 @accepts({**_LIST, "type": ["string", "array"], "pattern": "[A-Za-z]"})
@@ -122,7 +126,7 @@ def _rule(written: str) -> Rule:
     try:
         return Rule.parse(written.strip())
     except ValueError as problem:
-        raise Wrong(str(problem), _RULES, 'write ["1h:2d", "1d:30d"], or counts such as keep_daily = 7') from None
+        raise Wrong(str(problem), _RULES, 'use ["1h:2d", "1d:30d"], or counts such as keep_daily = 7') from None
 
 
 @accepts({"type": "integer", "minimum": 0, "maximum": _LARGEST_COUNT})
@@ -130,8 +134,8 @@ def count(value: object) -> int:
     """A number of backups. With 0, a count keeps none."""
     if isinstance(value, bool) or not isinstance(value, int) or not 0 <= value <= _LARGEST_COUNT:
         meant = value.strip() if isinstance(value, str) and value.strip().isdecimal() else "7"
-        hint = "write 100 to keep practically all" if value == -1 else f"write a number without quotes, such as {meant}"
-        raise Wrong(f"{shown(value)} is not a number of backups", f"a number from 0 to {_LARGEST_COUNT}", hint)
+        hint = "use 100 to keep practically all backups" if value == -1 else f"use an unquoted number, such as {meant}"
+        raise Wrong(f"{shown(value)} is not a valid backup count", f"a number from 0 to {_LARGEST_COUNT}", hint)
     return value
 
 
@@ -141,25 +145,25 @@ def share(value: object) -> float:
     expected = 'a percentage from "1%" to "100%"'
     written = re.fullmatch(r"(100|[1-9][0-9]?) ?%", value.strip()) if isinstance(value, str) else None
     if written is None:
-        raise Wrong("it is not a percentage", expected, 'write it in quotes and with a percent sign, as in "50%"')
+        raise Wrong("the value is not a percentage", expected, 'use a quoted percentage, such as "50%"')
     return int(written[1]) / 100
 
 
 @accepts(_TEXT)
 def schedule(value: object) -> CronSchedule:
     """The times at which backups start, in UTC until the tier adds its zone."""
-    expected = 'the five fields of cron, such as "0 2 * * *", or a time such as "02:00"'
+    expected = 'a five-field cron expression such as "0 2 * * *", or a time such as "02:00"'
     written = text(value, expected)
     setting, _, rest = written.strip().partition(" ")
     if "=" in setting:
         zone_name = setting.partition("=")[2]
-        hint = f'write "{rest}", and give the zone apart: timezone = "{zone_name}" in backstay.toml, or with --timezone'
+        hint = f'use "{rest}" and set the time zone separately, with timezone = "{zone_name}" in backstay.toml or with --timezone'
         raise Wrong("the schedule contains a time zone", expected, hint)
     try:
         return CronSchedule.parse(written)
     except ValueError as problem:
         raise Wrong(
-            f"{shown(written)} is not a schedule: {problem}", expected, _meant_schedule(written.strip())
+            f"{shown(written)} is not a valid schedule: {problem}", expected, _meant_schedule(written.strip())
         ) from None
 
 
@@ -171,29 +175,29 @@ def _meant_schedule(written: str) -> str:
         return f'write "{int(clock[1]):02}:{clock[2] or "00"}"'
     every = written.replace(" ", "") if re.fullmatch(r"[0-9]+ ?[mhdw]", written) else interval_of(written)
     if not every or ":" in written:
-        return 'write "0 2 * * *" for every night at 02:00'
+        return 'use "0 2 * * *" to run every night at 02:00'
     crons = {"1d": "0 2 * * *", "1w": "0 2 * * 0", "7d": "0 2 * * 0"}
     crons |= {f"{hours}h": f"0 */{hours} * * *" for hours in (1, 2, 3, 4, 6, 8, 12)}
     crons |= {f"{minutes}m": f"*/{minutes} * * * *" for minutes in (2, 5, 10, 15, 20, 30)}
-    interval = f'in backstay.toml, a tier can have every = "{every}" instead of a schedule'
-    return f'write "{crons[every]}"; or, {interval}' if every in crons else interval
+    interval = f'in backstay.toml, you can set every = "{every}" in the tier instead of a schedule'
+    return f'use "{crons[every]}"; alternatively, {interval}' if every in crons else interval
 
 
 @accepts(_TEXT)
 def zone(value: object) -> tzinfo:
     """A time zone."""
-    expected = "the name of a time zone"
+    expected = "a time zone name"
     try:
         return read_zone(text(value, expected))
     except ValueError:
-        hint = 'write a name that `timedatectl list-timezones` prints, such as "Europe/Berlin", or "UTC"'
-        raise Wrong(f"this host has no time zone called {shown(value)}", expected, hint) from None
+        hint = 'use a name from `timedatectl list-timezones`, such as "Europe/Berlin" or "UTC"'
+        raise Wrong(f"the time zone {shown(value)} was not found on this host", expected, hint) from None
 
 
 @accepts(_TEXT)
 def location(value: object) -> str:
     """The location of a repository. A directory must be absolute, because commands run in any directory."""
-    expected = "a location such as file:///srv/backups, s3://bucket/prefix, sftp://user@host/dir"
+    expected = "a location such as file:///srv/backups, s3://bucket/prefix or sftp://user@host/dir"
     written = text(value, expected)
     try:
         where = parse_location(written)
@@ -202,7 +206,9 @@ def location(value: object) -> str:
             switch(where.parameters, "path-style", default=True)
             if not where.parameters.get("ca", "/").startswith("/"):
                 raise Wrong(
-                    "the path in `ca` is relative", "an absolute path", 'write "ca=/etc/backstay/storage-ca.pem"'
+                    "the path in `ca` is relative",
+                    "an absolute path",
+                    'for example, use "ca=/etc/backstay/storage-ca.pem"',
                 )
     except BackstayError as problem:
         scheme, found, rest = written.partition("://")
@@ -227,7 +233,7 @@ def location(value: object) -> str:
 def alert(value: object) -> str | tuple[str, ...]:
     """The receiver of messages about failed backups, or a list of receivers."""
     if isinstance(value, dict):
-        hint = 'write a text or a list, such as ["ops@example.org", "https://HOOK"], above all lines with [brackets]'
+        hint = 'use a string or a list, such as ["ops@example.org", "https://HOOK"], before the first table header'
         raise Wrong("the value is not a string or a list", _RECEIVER, hint)
     return list_of(value, _receiver, _RECEIVER) if isinstance(value, list) else _receiver(text(value, _RECEIVER))
 
@@ -237,7 +243,9 @@ def _receiver(written: str) -> str:
     if file is not None:
         if not file.is_absolute() or "\0" in written:
             raise Wrong(
-                "the path after `file:` is not absolute", _RECEIVER, 'write "file:/etc/backstay/alert-1.secret"'
+                "the path after `file:` is not absolute",
+                _RECEIVER,
+                'for example, use "file:/etc/backstay/alert-1.secret"',
             )
         return written
     try:
@@ -252,7 +260,9 @@ def rate(value: object) -> int:
     """A rate in KiB per second, the unit of restic's limits."""
     if isinstance(value, bool) or not isinstance(value, int) or value < 1:
         raise Wrong(
-            f"{shown(value)} is not a rate", "whole KiB per second, 1 or more", "write 10240 for 10 MiB per second"
+            f"{shown(value)} is not a valid rate",
+            "a positive integer in KiB per second",
+            "for example, use 10240 for 10 MiB per second",
         )
     return value
 
@@ -284,23 +294,23 @@ def metrics_directory(value: object) -> Path:
     directory = path(value, "/var/lib")
     if directory.suffix == ".prom" or ".." in directory.parts:
         meant = os.path.normpath(directory.parent if directory.suffix == ".prom" else directory)
-        raise Wrong(f"{shown(value)} is a file, or contains `..`", "the path of a directory", f"write {shown(meant)}")
+        raise Wrong(f"{shown(value)} is a file or contains `..`", "a directory path", f"write {shown(meant)}")
     return directory
 
 
 @accepts({"type": "string", "pattern": "^https?://[^@]+$"})
 def pushgateway(value: object) -> str:
     """The address of a Pushgateway."""
-    expected = "an address such as http://pushgateway:9091"
+    expected = "a URL such as http://pushgateway:9091"
     written = text(value, expected)
     if "@" in written:
-        hint = "remove `push_to`, and set the address in the variable BACKSTAY_PUSH_TO"
+        hint = "remove `push_to` and set the URL in the environment variable BACKSTAY_PUSH_TO"
         raise Wrong(
-            "the address contains a user name or a password, and other users may read this file", expected, hint
+            "the URL contains a user name or password, and this file may be readable by other users", expected, hint
         )
     if not re.fullmatch(r"https?://(\[[0-9a-fA-F:]+\]|[\w.-]+)(:[0-9]{1,5})?(/[^\s?#]*)?", written):
         raise Wrong(
-            f"{shown(redact(written))} is not the address of a web server", expected, "begin with http:// or https://"
+            f"{shown(redact(written))} is not a valid HTTP URL", expected, "start the URL with http:// or https://"
         )
     return written
 
@@ -311,14 +321,14 @@ def _without_variable(written: str, checked: str) -> str:
     If the path `checked` exists, it has this name: earlier releases have saved backups and signing keys there, and must go on.
     """
     if (found := _VARIABLE.search(written)) and not os.path.exists(checked):
-        problem = f"{shown(written)} has a variable at `{found[0]}`, and backstay replaces none"
-        raise Wrong(problem, "a location without variables", "write the value instead of the variable")
+        problem = f"{shown(written)} contains a variable at `{found[0]}`, but backstay does not expand variables"
+        raise Wrong(problem, "a location without variables", "replace the variable with its value")
     return written
 
 
 def _why_relative(written: str) -> str:
     if "$" in written:
-        return f"{shown(written)} has a variable, which only a shell replaces"
+        return f"{shown(written)} contains a shell variable, which backstay does not expand"
     return f"{shown(written)} is not an absolute path"
 
 
@@ -326,7 +336,7 @@ def _as_absolute(written: str, usual: str) -> str:
     """A hint with the path that a relative one probably means: below the home directory with `~` or `$HOME`, else in `usual`."""
     plain = os.path.expanduser(os.path.expandvars(written.replace("\0", "").strip().strip("\"'")))
     if "$" in plain:
-        return "write the directory itself, without a variable"
+        return "specify the directory without using a variable"
     below = os.path.normpath(f"{usual}/{plain.lstrip('./~')}")
     return f'write "{plain if plain.startswith("/") else below}"'
 
@@ -336,9 +346,9 @@ def identity(value: object) -> Path:
     """The file of an identity; never the identity itself."""
     if isinstance(value, str) and _SECRET in value.upper():
         raise Wrong(
-            "the value is a secret key",
-            "the path of a file",
-            "keep the secret key in a file that only its owner can read, and write the path of this file here",
+            "the value is a private key",
+            "a file path",
+            "store the private key in a file that only its owner can read, and specify the path of that file here",
         )
     return path(value, "/etc/backstay")
 
@@ -346,13 +356,13 @@ def identity(value: object) -> Path:
 @accepts(_TEXT)
 def user(value: object) -> str:
     """The name of an etcd user, without the password."""
-    written = text(value, "the name of a user")
+    written = text(value, "a user name")
     if ":" in written:
         known = written.partition(":")[0]
         raise Wrong(
             "the value contains a password",
-            "only the name of the user",
-            f'write "{known}", and put the password in the variable BACKSTAY_PASSWORD',
+            "only the user name",
+            f'use "{known}" and set the password in the environment variable BACKSTAY_PASSWORD',
         )
     return written
 
@@ -365,16 +375,16 @@ def endpoints(value: object) -> tuple[str, ...]:
 
 def _endpoint(written: str) -> str:
     if "@" in written:
-        hint = 'add user = "NAME" to the cluster, and put the password in the variable BACKSTAY_PASSWORD'
+        hint = 'add user = "NAME" to the cluster and set the password in the environment variable BACKSTAY_PASSWORD'
         raise Wrong("the endpoint contains a user name", _ENDPOINT, hint)
     better = meant_endpoint(written)
-    hint = f'write "{better}"' if better else "write https://, a host, a colon and a port up to 65535"
+    hint = f'write "{better}"' if better else "use the form https://HOST:PORT, with a port of at most 65535"
     try:
         endpoint = Endpoint.parse(written, default_scheme="https")
     except BackstayError as problem:
-        raise Wrong(f"{shown(written)} is not an endpoint: {problem.why}", _ENDPOINT, hint) from None
+        raise Wrong(f"{shown(written)} is not a valid endpoint: {problem.why}", _ENDPOINT, hint) from None
     if not endpoint.is_unix and not written.strip().rstrip("/").endswith(f":{endpoint.port}"):
-        raise Wrong(f"{shown(written)} has no port", _ENDPOINT, hint)
+        raise Wrong(f"{shown(written)} is missing a port", _ENDPOINT, hint)
     return written
 
 
@@ -386,13 +396,15 @@ def recipients(value: object) -> tuple[str, ...]:
 
 def _recipient(written: str) -> str:
     if written.upper().startswith(_SECRET):
-        raise Wrong("the value is a secret key", _RECIPIENT, "write the public key, which `age-keygen -y` prints")
+        raise Wrong("the value is a private key", _RECIPIENT, "use the public key, which `age-keygen -y` prints")
     if written.startswith(("age1", "ssh-")):
         try:
             read_recipients([written], {})
         except BackstayError as problem:
             raise Wrong(
-                f"{shown(written)} is not a recipient", _RECIPIENT, f"copy the whole public key again: {problem.why}"
+                f"{shown(written)} is not a valid recipient",
+                _RECIPIENT,
+                f"copy the complete public key again: {problem.why}",
             ) from None
     return written
 
@@ -410,7 +422,7 @@ def _companion(written: str) -> str:
 @accepts(_LIST)
 def given_up(value: object) -> tuple[str, ...]:
     """Keys of etcd, and paths of files."""
-    return list_of(value, lambda one: str(path(one)), "keys of etcd or paths, which begin with a slash")
+    return list_of(value, lambda one: str(path(one)), "etcd keys or file paths that begin with a slash")
 
 
 @accepts({**_LIST, "minItems": 0})
@@ -428,9 +440,9 @@ def companion_recipients(value: object) -> tuple[str, ...]:
 def _companion_recipient(written: str) -> str:
     if not _recipient(written).startswith("age1"):
         raise Wrong(
-            "the files of `companions` can be encrypted only to age keys",
+            "control-plane files (`companions`) can be encrypted only to age keys",
             "age1...",
-            "write a public key that `age-keygen` printed",
+            "use a public key generated by `age-keygen`",
         )
     return written
 
@@ -446,8 +458,8 @@ def flag(value: object) -> bool:
     """A switch: `true` or `false`."""
     if not isinstance(value, bool):
         meant = str(value).strip().lower() in ("yes", "on", "1", "true")
-        hint = f"write {str(meant).lower()}, without quotes"
-        raise Wrong(f"{shown(value)} is neither true nor false", "true or false", hint)
+        hint = f"use {str(meant).lower()} without quotes"
+        raise Wrong(f"{shown(value)} is not a boolean", "true or false", hint)
     return value
 
 
@@ -460,23 +472,23 @@ def choice(value: object, known: Collection[str]) -> str:
     if written not in known:
         better = nearest(written, known)
         hint = f'did you mean "{better}"?' if better else f"write {one_of(known)}"
-        raise Wrong(f"{shown(written)} is not known", one_of(known), hint)
+        raise Wrong(f"{shown(written)} is not a supported value", one_of(known), hint)
     return written
 
 
 @accepts(_LIST)
 def repositories(value: object, known: Collection[str]) -> tuple[str, ...]:
     """Names of the `known` repositories."""
-    return list_of(value, lambda written: _repository(written, known), "names of repositories")
+    return list_of(value, lambda written: _repository(written, known), "repository names")
 
 
 def _repository(value: str, known: Collection[str]) -> str:
     if value not in known and "/" in value:
-        hint = "write the location below a line [repositories.near], and here only the name: near"
-        raise Wrong("this is a location, not a name", "names of repositories", hint)
+        hint = "define the location in a table such as [repositories.near], and use only its name (near) here"
+        raise Wrong("this is a location, not a name", "repository names", hint)
     if not known:
-        hint = f"add a table [repositories.{name(value, 'near')}] with its location"
-        raise Wrong("the file has no repository", "names of repositories", hint)
+        hint = f"add a [repositories.{name(value, 'near')}] table with its location"
+        raise Wrong("the file does not define any repositories", "repository names", hint)
     return choice(value, tuple(known))
 
 
@@ -495,7 +507,10 @@ def tier(value: object, known: Collection[str]) -> str:
     except Wrong as wrong:
         if nearest(written, known):
             raise
-        hint = 'write "production" for a backup every hour, or add a tier of this name: [tiers.NAME] with like = "production"'
+        hint = (
+            'use "production" for hourly backups, or define a tier with this name in a [tiers.NAME] table with like '
+            '= "production"'
+        )
         raise Wrong(wrong.problem, wrong.expected, hint) from None
 
 
@@ -508,12 +523,12 @@ def list_of[Value](value: object, parse: Callable[[str], Value], expected: str) 
     """A list that is not empty and has no duplicates. Raises `Wrongs` if any elements are wrong."""
     if isinstance(value, str):
         parts = ", ".join(f'"{part.strip()}"' for part in value.split(","))
-        hint = "write it in brackets" if value.upper().startswith(_SECRET) else f"write [{parts}]"
+        hint = "enclose it in brackets" if value.upper().startswith(_SECRET) else f"write [{parts}]"
         raise Wrong("the value is a string, not a list", f"a list of {expected}", hint)
     if not isinstance(value, Sequence):
         raise Wrong(f"{shown(value)} is not a list", f"a list of {expected}", 'write ["...", "..."]')
     if not value:
-        raise Wrong("the list is empty", f"a list of {expected}", "write at least one value")
+        raise Wrong("the list is empty", f"a list of {expected}", "add at least one value")
     seen: set[str] = set()
     found: list[Value] = []
     wrong: dict[int, Wrong] = {}
@@ -521,7 +536,7 @@ def list_of[Value](value: object, parse: Callable[[str], Value], expected: str) 
         try:
             written = text(part, expected)
             if written in seen:
-                raise Wrong(f"{shown(written)} appears twice", "each value only once", "remove one of the two")
+                raise Wrong(f"{shown(written)} appears twice", "unique values", "remove the duplicate")
             seen.add(written)
             found.append(parse(written))
         except Wrong as problem:

@@ -140,7 +140,7 @@ class AgentRun(BaseRun):
             extra.note_scheduled(report.outcomes)
         report = replace(report, extra=(*report.extra, *extra.save()))
         report = name_last_states(self._deletions, report)
-        with self._as_warning("this host cannot remember which namespaces exist: "):
+        with self._as_warning("this host could not save the list of namespaces: "):
             self._deletions.store()  # first: on a full disk, every run would send the notice again
             send_notices(extra, self._cluster, self._access, self._alerts, report)
             self._deletions.store()
@@ -219,7 +219,7 @@ class AgentRun(BaseRun):
         ask_other_hosts = functools.partial(self._read_heartbeats, self._cluster.places)
         now = self._clock.now()
         renew = functools.partial(self._verdict.renew, report, self._etcd_answer, self._wiring, now, ask_other_hosts)
-        with self._as_warning("the state of the backups could not be checked: "):
+        with self._as_warning("the backup status could not be checked: "):
             status = outcome(renew)
             if isinstance(status, errors.BackstayError):
                 raise status
@@ -488,7 +488,9 @@ class AgentRun(BaseRun):
         try:
             self._note_restore(restore_as_test(source, self._wiring.tools))
         except (errors.TargetFull, errors.StorageFull) as problem:  # that must not cost the backup
-            self._reporter.warn(f"no restore was tested: {problem}; {MOVE_SCRATCH}", code=errors.TargetFull.kind.code)
+            self._reporter.warn(
+                f"the restore test was skipped: {problem}; {MOVE_SCRATCH}", code=errors.TargetFull.kind.code
+            )
             self._has_warned = True
 
     def _note_restore(self, restored: RestoredPoint) -> None:

@@ -79,17 +79,17 @@ def chosen_receivers(configuration: Configuration, environment: Mapping[str, str
         return resolve_receivers((said,) if said else configuration.receivers).receivers
     except ValueError as problem:
         raise errors.Usage(
-            "the address for alerts is invalid", where=VARIABLE, why=str(problem), next_step=meant_receiver(said)
+            "the alert receiver is invalid", where=VARIABLE, why=str(problem), next_step=meant_receiver(said)
         ) from problem
 
 
 def send_test(receiver: Receiver, cluster: str, access: Access, reporter: Reporter) -> bool:
     """Send a test message. Returns whether it was sent."""
-    text = f"This is a test. From now on you are told when backups of {cluster} fail, and when they work again.\n"
+    text = f"This is a test alert. You will be notified here when backups of {cluster} fail and when they recover.\n"
     try:
         send(
             receiver,
-            Message(cluster=cluster, state="test", subject=f"A test of the alerts about {cluster}", text=text),
+            Message(cluster=cluster, state="test", subject=f"Test alert for {cluster}", text=text),
             access.unit_environment(cluster),
         )
     except errors.BackstayError as problem:
@@ -178,7 +178,7 @@ class Alerts:
     def tell_killed_run(self, began: datetime | None) -> bool:
         """Tell that the last run was killed, if it was. `began` is the time of its unfinished attempt. Call this with the lock."""
         if began is not None:
-            finding = RUN_KILLED.at(self._cluster, f"the run that began at {began:%Y-%m-%d %H:%M} UTC was killed")
+            finding = RUN_KILLED.at(self._cluster, f"the run that started at {began:%Y-%m-%d %H:%M} UTC was killed")
             self.tell(self._of_errors, troubles.of_failed_run(finding, self._copies))
             return True
         if self._of_errors is BACKUPS and troubles.INTERRUPTED in self._present_codes(CHECKS):
@@ -212,10 +212,10 @@ class Alerts:
         if missed_since is not None and report.has_saved and not is_told:
             # Nobody was told, so no run has failed: none was started.
             text = (
-                f"{socket.gethostname()} made no backup for {span_text(report.started - missed_since)}: it was off, or its "
-                "timer did not run. The backup has now been made.\n"
+                f"{socket.gethostname()} did not take a backup for {span_text(report.started - missed_since)} because "
+                "the host was down or its timer did not run. A new backup has now been taken.\n"
             )
-            self._send_good_news(f"Backups of {self._cluster} were missed, and work again", text, self._receivers)
+            self._send_good_news(f"Backups of {self._cluster} have resumed after missed runs", text, self._receivers)
 
     def expect_maintenance(self, report: AgentReport) -> None:
         """Note a trouble that the next run tells, unless this one lives to call `tell_results`."""
@@ -235,7 +235,7 @@ class Alerts:
         self.tell(RETENTION, troubles.of_retention(report))
         if report.has_saved:
             healthchecks = [receiver for receiver in self._receivers if receiver.service is Service.HEALTHCHECKS]
-            self._send_good_news(f"A backup of {self._cluster} was made", "", healthchecks)
+            self._send_good_news(f"Backup of {self._cluster} completed", "", healthchecks)
 
     def tell_silent_hosts(self, silent: Sequence[Heartbeat] | None, shared: Sequence[str], *, has_turn: bool) -> None:
         """Tell that hosts have fallen silent. All others notice that at once, so it is left to the one that has the turn."""

@@ -175,7 +175,7 @@ def _trouble_of(archives: Sequence[_Reports], now: float, scale: float) -> Troub
         Problem(
             copy=reports.copy,
             code=ARCHIVE_FAILING.code,
-            evidence=f"the archive fails: {problem}",
+            evidence=f"continuous archiving is failing: {problem}",
             remedy=problem.next_step,
         )
         for reports in failing
@@ -216,15 +216,13 @@ class _Reports:
 
     def first_backup(self, point: str) -> None:
         """Report the backup with which the archive begins."""
-        self._reporter.note(
-            f"the archive of {self._cluster} in the repository {self.copy} begins with the backup {point}"
-        )
+        self._reporter.note(f"started archiving {self._cluster} to repository {self.copy} from backup {point}")
 
     def backup(self, point: str) -> None:
         """Report a new backup, which was needed because the archive could not continue."""
         self._holes += 1
         self._reporter.note(
-            f"the archive of {self._cluster} in the repository {self.copy} now continues from the new backup {point}"
+            f"archiving of {self._cluster} to repository {self.copy} continues from the new backup {point}"
         )
 
     def status(self, status: FollowerStatus) -> None:
@@ -240,9 +238,7 @@ class _Reports:
             self._reported.clear()
         elif problem not in self._reported:
             self._reported.add(problem)
-            self._reporter.warn(
-                f"the archive of {self._cluster} in the repository {self.copy} has a problem: {problem}"
-            )
+            self._reporter.warn(f"problem archiving {self._cluster} to repository {self.copy}: {problem}")
         now = self._clock.monotonic()
         (put_at, known) = self._put
         if now - put_at >= _REPORT_SECONDS or bool(problem) != bool(known):
@@ -254,7 +250,7 @@ class _Reports:
 
     def stopped(self, problem: errors.BackstayError) -> None:
         """Warn that the archive has stopped. It is started again after a minute."""
-        what = f"the archive of {self._cluster} (copy {self.copy}) stopped, and restarts in a minute"
+        what = f"archiving of {self._cluster} to repository {self.copy} stopped and will restart in one minute"
         self._reporter.warn(f"{what}: {problem}", code=problem.kind.code)
         self.problem = problem
         self.failing_since = float("-inf")

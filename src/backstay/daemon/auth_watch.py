@@ -53,7 +53,7 @@ class AuthWatch:
         """Check etcd, and return whether this host has to take a backup. `newest` is the last backup that it knows of."""
         state = outcome(lambda: auth_state(self.connect()))
         if not isinstance(state, str):
-            _log.info("the revision of etcd's users and roles is unknown: %s", state)
+            _log.info("could not determine the etcd auth revision: %s", state)
             return False
         now, before = self.clock.now(), read_auth_memory(self.state, self.cluster)
         memory = observed(before and before.after_backup(newest), state, now)

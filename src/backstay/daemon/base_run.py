@@ -149,7 +149,7 @@ class BaseRun(ABC):
             except errors.RunAtWork:
                 if not waits:
                     raise
-                self._reporter.note("waiting for another run on this host to end")
+                self._reporter.note("waiting for another run on this host to finish")
                 stack.enter_context(lock(waits=True))
             self._memory = self._journal.load()  # the last holder of the lock may have changed it
             yield
@@ -192,7 +192,7 @@ class BaseRun(ABC):
 
     def _save_memory(self, memory: RunMemory, before: RunMemory) -> None:
         self._memory = memory
-        with self._as_warning("the results of this run could not be saved in the state directory of this host: "):
+        with self._as_warning("the results of this run could not be saved to the state directory: "):
             self._memory = self._journal.save(memory, before)
 
     def _samples(self, archives: Mapping[str, ArchiveReport]) -> list[Sample]:

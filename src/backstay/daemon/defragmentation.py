@@ -62,7 +62,7 @@ class ScheduledDefragmentation:
         last = read_last_defragmentation(self._state, self._cluster.name)
         if last.is_unfinished and last.start is not None:
             self._has_claim = True
-            self._fail(last.start, errors.Interrupted("the run was killed before it had finished"))
+            self._fail(last.start, errors.Interrupted("the run was killed before it finished"))
             return False
         assert self._cluster.defragment is not None
         start = due_start(self._cluster.defragment, last.start, self._clock.now())
@@ -98,13 +98,13 @@ class ScheduledDefragmentation:
         if claim is not Claim.OWN:
             return False
         self._has_claim = True
-        self._store(start, "has not finished", is_unfinished=True)
+        self._store(start, "not finished", is_unfinished=True)
         planned = plan_round(self._connect(), self._clock)
         require_safe(planned, self._rules)
         if any(is_worthwhile(turn, self._rules) for turn in planned.turns):
             self._waiting = start
             return True
-        self._succeed(start, "skipped, because no member had enough reclaimable space")
+        self._succeed(start, "skipped because no member had enough reclaimable space")
         return False
 
     def _waits_for_leader(self, start: datetime) -> bool:
@@ -122,7 +122,7 @@ class ScheduledDefragmentation:
 
         def skip(turn: Turn, why: Skip) -> None:
             if why is not Skip.LITTLE_TO_RECLAIM:
-                evidence = f"member {turn.name} was not defragmented, because {why.value}"
+                evidence = f"member {turn.name} was not defragmented because {why.value}"
                 code = DEFRAGMENTATION_SKIPPED.code
                 skipped.append(Problem(code=code, evidence=evidence, remedy=DEFRAGMENTATION_SKIPPED.remedy))
 
@@ -145,7 +145,7 @@ class ScheduledDefragmentation:
 
     def _plan_after(self, report: AgentReport, options: ConnectionOptions) -> Round:
         if not report.has_verified_backup:
-            raise errors.DefragmentRefused("no backup could be taken and verified beforehand")
+            raise errors.DefragmentRefused("a verified backup could not be taken beforehand")
         return plan_round(options, self._clock)
 
     def _succeed(self, start: datetime, summary: str) -> None:
@@ -155,7 +155,7 @@ class ScheduledDefragmentation:
             mark_done(client, start)
 
     def _fail(self, start: datetime, problem: errors.BackstayError, members: int = 0) -> None:
-        evidence = f"the defragmentation of {start:%Y-%m-%d %H:%M} UTC failed: {problem}"
+        evidence = f"the defragmentation scheduled for {start:%Y-%m-%d %H:%M} UTC failed: {problem}"
         remedy = problem.next_step if isinstance(problem, errors.DefragmentRefused) else DEFRAGMENTATION_FAILED.remedy
         self._trouble = Trouble.of([Problem(code=DEFRAGMENTATION_FAILED.code, evidence=evidence, remedy=remedy)])
         self._alerts.tell(DEFRAGMENTATION, self._trouble)  # first, because this run may be killed too

@@ -73,7 +73,7 @@ def _is_due(deletion: Deletion, receiver: Receiver, now: datetime) -> bool:
 
 
 def _message(cluster: str, listed: Sequence[ListedDeletion], now: datetime) -> Message:
-    kinds = Counter("namespace" if each.is_namespace else "definition" for one in listed for each in one.deletions)
+    kinds = Counter("namespace" if each.is_namespace else "CRD" for one in listed for each in one.deletions)
     several = " and ".join(counted(number, kind) for kind, number in kinds.items())
     what = f"{several} were" if kinds.total() > 1 else f"The {listed[0].subject} was"
     return Message(

@@ -77,7 +77,7 @@ class EtcdWatch:
             look = partial(self._look, told, answer, is_outage_told)
             (found,) = ThreadedWorkers().work({"watch": look}, DEADLINE_SECONDS).values()
             if isinstance(found, errors.BackstayError):
-                _log.info("etcd could not be examined: %s", found)
+                _log.info("the etcd health check could not be completed: %s", found)
                 found = _after_failed_look(found, last)
             self.alerts.tell(ETCD, with_answer(found, answer, told, is_outage_told=is_outage_told))
 
@@ -134,7 +134,7 @@ def with_answer(trouble: Trouble, answer: EtcdAnswer, told: Sequence[Problem], *
 
 
 def _silence(answer: EtcdAnswer) -> Problem:
-    what = "No member of etcd serves" if answer.is_outage else "etcd does not serve this host"
+    what = "All etcd members are unavailable" if answer.is_outage else "etcd is not accepting requests from this host"
     if answer.has_timed_out:
         what = TIMED_OUT
     return Problem(code=UNREACHABLE, evidence=f"{what} ({answer.evidence})")
@@ -153,8 +153,8 @@ def interval_of_looks(*, is_in_trouble: bool, backup_age: timedelta | None) -> t
 def _after_failed_look(error: errors.BackstayError, last: EtcdHealth | None) -> Trouble:
     """The `last` look must not pass for the present state. An etcd that is too slow for two looks in a row deserves an alert."""
     is_late = isinstance(error, errors.CopyLate)
-    why = f"it took over {DEADLINE_SECONDS:g} seconds" if is_late else str(error)
-    failure = Problem(code="checks-unfinished", evidence=f"etcd could not be examined: {why}")
+    why = f"it timed out after {DEADLINE_SECONDS:g} seconds" if is_late else str(error)
+    failure = Problem(code="checks-unfinished", evidence=f"the etcd health check could not be completed: {why}")
     if last is None:
         return Trouble(pending=(failure,))
     if is_late and failure in last.seen:
@@ -174,5 +174,5 @@ def _problems_of(findings: Sequence[Finding], marked: Sequence[tuple[str, str]])
         evidence = f"{TIMED_OUT if is_timeout else catalogue()[code].headline} ({first.sentence}{more})"
         unsaid = [f"{place}: {text}" for place, text in marked if text.strip('"') not in evidence]
         if code in _WITHOUT_CAUSE and unsaid:
-            evidence += f". doctor has seen: {'. '.join(unsaid[:_MOST_FACTS])}"
+            evidence += f". Diagnostic details: {'. '.join(unsaid[:_MOST_FACTS])}"
         yield Problem(code=code, evidence=evidence, remedy=first.remedy)

@@ -16,16 +16,16 @@ _FIRST_OF_SYSTEMD = 200
 """From this exit status on, systemd could not start the program (systemd.exec(5))."""
 _STEPS = {
     "203": "could not execute backstay",
-    "226": "could not set up its sandbox",
-    "233": "could not create its runtime directory",
-    "238": "could not create its state directory",
+    "226": "could not set up the unit's sandbox",
+    "233": "could not create the runtime directory",
+    "238": "could not create the state directory",
 }
 _RESULTS = {
-    "timeout": "it took too long",
-    "oom-kill": "the kernel has killed it for lack of memory",
-    "signal": "a signal has ended it",
-    "core-dump": "it has crashed",
-    "resources": "systemd lacked the resources to start it",
+    "timeout": "it timed out",
+    "oom-kill": "it was killed by the OOM killer",
+    "signal": "it was terminated by a signal",
+    "core-dump": "it crashed",
+    "resources": "systemd had insufficient resources to start it",
 }
 _START_OF_RUN = re.compile(r"Starting .*backstay")
 _FAILURE = re.compile(r"(?:Failed to (?!start )|Error: |[A-Z]\w+Error: ).*")
@@ -51,7 +51,7 @@ class UnitResult(NamedTuple):
         return self.result == "success" or (self.result == "exit-code" and is_own)
 
     def __str__(self) -> str:
-        text = f"the unit has failed with the result `{self.result}`, status {self.status or 'unknown'}"
+        text = f"the systemd unit failed with result `{self.result}` and status {self.status or 'unknown'}"
         if self.result == "exit-code" and self.status in _STEPS:
             return f"{text}: systemd {_STEPS[self.status]}"
         return f"{text}: {_RESULTS[self.result]}" if self.result in _RESULTS else text
@@ -63,7 +63,7 @@ def explain_failure(result: UnitResult, cluster: str, directories: Iterable[Path
     journal = next(filter(None, (host.journal(unit, _JOURNAL_LINES) for unit in units)), ())
     parts = [str(result)]
     if error := last_error(journal):
-        parts.append(f'its journal says "{error}"')
+        parts.append(f'the journal shows "{error}"')
     return "; ".join((*parts, *_full_disks(directories)))
 
 
@@ -84,5 +84,5 @@ def _full_disks(directories: Iterable[Path]) -> Iterator[str]:
             device = directory.stat().st_dev
             free = shutil.disk_usage(directory).free
             if device not in seen and free < _FULL_BYTES:
-                yield f"the disk of {directory} is full ({size_text(free)} left)"
+                yield f"the disk containing {directory} is full ({size_text(free)} free)"
             seen.add(device)

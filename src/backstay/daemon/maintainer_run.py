@@ -37,8 +37,9 @@ class MaintainerRun(BaseRun):
             raise errors.Usage(
                 f"{option} cannot be used with an identity (private key)",
                 where=option,
-                why=f"{option} makes a backup, but with an identity, `run` only tests, merges and deletes existing backups",
-                next_step="leave out --identity and --passphrase, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
+                why=f"{option} takes a backup, but when an identity is specified, `run` only tests, merges and prunes "
+                "existing backups",
+                next_step="omit --identity and --passphrase, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
             )
         _tell_role(self._access, self._reporter)
 
@@ -48,7 +49,9 @@ class MaintainerRun(BaseRun):
             etcd_for_drills(self._options.etcd, self._access.environment)  # refuse a wrong --etcd at once
         now = self._clock.now()
         if (end := pause_end(self._memory, now)) is not None:
-            self._reporter.warn(f"maintenance waits until {end:%Y-%m-%d %H:%M} UTC, because its last runs have failed")
+            self._reporter.warn(
+                f"maintenance is postponed until {end:%Y-%m-%d %H:%M} UTC because the previous runs failed"
+            )
             self._has_warned = True
             return MaintenanceReport(self._cluster.name, started=now, seconds=0, outcomes=(), memory=self._memory)
         self._journal.begin_attempt(self.role, now)
@@ -91,6 +94,6 @@ def _tell_role(access: Access, reporter: Reporter) -> None:
     names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
     if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):
         reporter.note(
-            f"{given} is set, so `run` makes no backups: with a key that decrypts backups, it only tests, merges and deletes "
-            "existing backups"
+            f"because {given} is set, `run` does not take backups; with a private key, it only tests, merges and "
+            "prunes existing backups"
         )

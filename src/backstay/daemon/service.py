@@ -50,7 +50,7 @@ def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Repo
                     pause = _LOOK_SECONDS
                     problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
                     reporter.warn(
-                        f"this run failed, and backstay tries again in a minute: {problem}", code=problem.kind.code
+                        f"the run failed and will be retried in one minute: {problem}", code=problem.kind.code
                     )
     except Terminated:  # the usual end of a service, and not an error
         reporter.note("stopped by SIGTERM")

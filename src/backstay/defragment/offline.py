@@ -49,11 +49,11 @@ def database_of(directory: Path) -> Path:
     path = directory / DATABASE
     if not file_status.is_file(path):
         raise errors.SourceNotFound(
-            f"`{directory}` is not a data directory of etcd",
+            f"`{directory}` is not an etcd data directory",
             where=str(path),
-            why="the directory has no file `member/snap/db`",
-            next_step="as DIR, give the path from etcd's own --data-dir; to defragment running members, leave DIR out: "
-            "`backstay defragment`",
+            why="the directory does not contain `member/snap/db`",
+            next_step="set DIR to the path in etcd's --data-dir flag; to defragment running members, run `backstay "
+            "defragment` without DIR",
         )
     return path
 
@@ -67,7 +67,7 @@ def defragment_directory(directory: Path, disk: Disk) -> Rewritten:
     with translated(path):
         path = replaced_file(path)
     with _locked(path) as old, open_file(path) as store, translated(path):
-        step = "make room on this disk; the database was not changed"
+        step = "free up space on this disk; the database was not modified"
         require_room(path.parent, store.database.data_size, "a defragmented copy of the database", next_step=step)
         remove_leftovers(path.parent)
         held = hold_file(disk, path.parent, old.st_mode & 0o777, name=path.name)
@@ -98,15 +98,15 @@ def _locked(path: Path) -> Iterator[os.stat_result]:
             raise errors.DirectoryInUse(
                 f"`{path}` is in use",
                 where=str(path),
-                why="a running etcd, or another command, has locked the file",
-                next_step="stop etcd on this host first; to defragment running members, leave DIR out: `backstay defragment`",
+                why="the file is locked by a running etcd or another process",
+                next_step="stop etcd on this host first; to defragment running members, run `backstay defragment` without DIR",
             ) from problem
         found = os.fstat(descriptor)
         if not os.path.samestat(found, path.stat()):
             raise errors.DirectoryInUse(
-                f"another program replaced `{path}` just now, so the file was not defragmented",
+                f"`{path}` was not defragmented because another process replaced it",
                 where=str(path),
-                next_step="make sure that no other program uses the directory, then try again",
+                next_step="make sure that no other process is using the directory, then try again",
             )
         yield found
     finally:
@@ -145,7 +145,7 @@ def _compare(buckets: Buckets, path: Path) -> None:
         )
     if not is_same:
         raise errors.RestoreUnproven(
-            "the defragmented copy of the database differs from the original, which was not changed",
+            "the defragmented copy of the database differs from the original; the original was not modified",
             where=str(path),
-            next_step="check the disk and the memory of this host, then try again; if the error repeats, report a bug in backstay",
+            next_step="check this host's disk and memory, then try again; if the error persists, report it as a backstay bug",
         )

@@ -68,11 +68,11 @@ def _planned(members: Sequence[Member], options: ConnectionOptions, clock: Clock
     silent = [member for member in members if member.member_id not in located]
     if silent:
         raise errors.DefragmentRefused(
-            "cannot defragment the cluster, because a member is not healthy",
+            "cannot defragment the cluster because a member is unhealthy",
             where=silent[0].name or "a new member",
-            why="it has no address with TLS"
+            why="it does not have a TLS endpoint"
             if silent[0].client_urls
-            else "the member was added to the cluster, but never started",
+            else "the member was added to the cluster but never started",
         )
     return round_of(members, [located[member.member_id] for member in members])
 
@@ -138,9 +138,9 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_fo
             )
         if turn.member_id not in (None, status.header.member_id):
             raise errors.DefragmentRefused(
-                f"another member than {turn.name} answers at its address now",
+                f"a different member is now responding at the address of {turn.name}",
                 where=str(turn.endpoint),
-                next_step="give the address of each member with --endpoints, and not that of a load balancer",
+                next_step="specify each member's address with --endpoints instead of a load balancer address",
             )
         try:
             client.maintenance.defragment(timeout_seconds=PATIENCE_SECONDS)
@@ -156,8 +156,8 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_fo
                 client.maintenance.status()
                 last_response = clock.monotonic()
             if clock.monotonic() - last_response > CATCHING_UP_SECONDS:
-                raise _unfinished(turn, "the member has finished, but is now unreachable")
-    raise _unfinished(turn, "the member has finished, but does not answer reads")
+                raise _unfinished(turn, "the member has finished but is now unreachable")
+    raise _unfinished(turn, "the member has finished but is not serving reads")
 
 
 def _wait_for_all(options: ConnectionOptions, clock: Clock) -> Round:
@@ -173,7 +173,7 @@ def _wait_for_all(options: ConnectionOptions, clock: Clock) -> Round:
 
 def _unfinished(turn: Turn, why: str) -> errors.BackstayError:
     return errors.DefragmentUnfinished(
-        f"member {turn.name} has not returned to normal work since its defragmentation began",
+        f"member {turn.name} has not become healthy again since its defragmentation started",
         where=str(turn.endpoint),
         why=f"{why}; the remaining members were not defragmented",
     )
@@ -263,17 +263,17 @@ def _alone(options: ConnectionOptions, planned: Round, clock: Clock) -> Iterator
         free = Compare.version(LOCK, "=", 0)
         if not client.kv.txn((free,), (Operation.put(LOCK, b"defragment", lease=session.lease_id),)).succeeded:
             raise errors.ClusterBusy(
-                "another program is defragmenting this cluster", where=LOCK.decode(),
-                why=f"the other program holds the lock for defragmentation, which is the etcd key {LOCK.decode()}",
-                next_step="wait until the other program has finished; if it was killed, its lock expires after a minute",
+                "another process is defragmenting this cluster", where=LOCK.decode(),
+                why=f"that process holds the defragmentation lock (etcd key {LOCK.decode()})",
+                next_step="wait for the other process to finish; if it was killed, its lock expires after one minute",
             )  # fmt: skip
 
         def require_lock() -> None:
             if [item.lease for item in client.kv.range(LOCK).items] != [session.lease_id]:
                 raise errors.DefragmentRefused(
-                    "the defragmentation has lost its lock in etcd, so the remaining members were not defragmented",
+                    "the defragmentation lock in etcd was lost, so the remaining members were not defragmented",
                     where=LOCK.decode(),
-                    next_step="check that no other program is defragmenting this cluster, then try again",
+                    next_step="check that no other process is defragmenting this cluster, then try again",
                 )
 
         yield require_lock

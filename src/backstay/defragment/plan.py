@@ -39,14 +39,14 @@ def round_of(members: Sequence[Member], healths: Sequence[EndpointHealth]) -> Ro
     """Plan the round. `healths` are in the order of `members`. Raises `DefragmentRefused` unless all of them are healthy."""
     for member, health in zip(members, healths, strict=True):
         if health.status is None:
-            raise _refused(member, f"it does not answer: {health.problem}")
+            raise _refused(member, f"it is not responding: {health.problem}")
         if health.status.is_learner:
-            raise _refused(member, "it is still a learner: promote or remove it first")
+            raise _refused(member, "it is still a learner; promote or remove it first")
         if health.problem is not None:
-            raise _refused(member, f"the member does not answer reads: {health.problem}")
+            raise _refused(member, f"the member is not serving reads: {health.problem}")
         if health.is_corrupt:
             raise _refused(
-                member, "the member has the alarm CORRUPT: its data differs from the data of the other members"
+                member, "the member has a CORRUPT alarm, which means that its data differs from the other members"
             )
     statuses = [health.status for health in healths if health.status is not None]
     newest = max(status.raft_applied_index for status in statuses)
@@ -55,7 +55,7 @@ def round_of(members: Sequence[Member], healths: Sequence[EndpointHealth]) -> Ro
         if newest - status.raft_applied_index > LAG_LIMIT:
             raise _refused(
                 member,
-                f"the member is {newest - status.raft_applied_index} log entries behind: wait until it has caught up",
+                f"the member is {newest - status.raft_applied_index} Raft entries behind; wait until it has caught up",
             )
         sizes = status.database_size_bytes, status.database_in_use_bytes
         turns.append(Turn(health.endpoint, member.name, status.is_leader, *sizes, member.member_id))
@@ -67,6 +67,4 @@ def round_of(members: Sequence[Member], healths: Sequence[EndpointHealth]) -> Ro
 
 def _refused(member: Member, why: str) -> errors.BackstayError:
     name = member.name or "a member that never started"
-    return errors.DefragmentRefused(
-        "cannot defragment the cluster, because a member is not healthy", where=name, why=why
-    )
+    return errors.DefragmentRefused("cannot defragment the cluster because a member is unhealthy", where=name, why=why)

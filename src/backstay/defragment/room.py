@@ -25,8 +25,8 @@ def require_room_for_copy(member: Client, root: Path) -> None:
     status = member.maintenance.status()
     if any("NOSPACE" in alarm for alarm in status.errors):
         return  # all writes fail already, and this is the remedy
-    what = f"the copy that the member at {endpoint} makes of its database"
-    require_room(directory, status.database_in_use_bytes, what, next_step="make room on this disk first")
+    what = f"the temporary database copy of the member at {endpoint}"
+    require_room(directory, status.database_in_use_bytes, what, next_step="free up space on this disk first")
 
 
 def disk_space(turn: Turn, root: Path) -> DiskSpace:
@@ -34,7 +34,7 @@ def disk_space(turn: Turn, root: Path) -> DiskSpace:
     if (directory := local_directory(turn.endpoint, root)) is None:
         return DiskSpace.UNKNOWN
     try:
-        free = require_room(directory, turn.in_use, f"the copy of the database of {turn.name}")
+        free = require_room(directory, turn.in_use, f"the temporary database copy of {turn.name}")
     except errors.TargetFull:
         return DiskSpace.LACKING
     except OSError:

@@ -42,14 +42,14 @@ def require_safe(planned: Round, rules: Rules) -> None:
     """Raise `DefragmentRefused` if an unattended round could cost the quorum. `round_of` has checked the members' health."""
     if planned.has_alarm:
         raise errors.DefragmentRefused(
-            "cannot defragment the cluster on a schedule while etcd has an alarm",
-            next_step=advice("run `sudo backstay doctor`, which explains the alarm"),
+            "scheduled defragmentation cannot run while etcd has an active alarm",
+            next_step=advice("run `sudo backstay doctor` to diagnose the alarm"),
         )
     if len(planned.turns) < _QUORUM_WITHOUT_ONE and not rules.accepts_pause:
         raise errors.DefragmentRefused(
-            "cannot defragment the cluster on a schedule, because it has fewer than three voting members",
+            "scheduled defragmentation cannot run because the cluster has fewer than three voting members",
             why="etcd would be unavailable while a member is being defragmented",
-            next_step="to accept that pause, add `defragment_accept_pause = true` to the cluster in backstay.toml",
+            next_step="to accept this downtime, add `defragment_accept_pause = true` to the cluster in backstay.toml",
         )
 
 

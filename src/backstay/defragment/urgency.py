@@ -41,7 +41,7 @@ def urgency_of(members: Iterable[MemberSpace], *, has_no_space: bool) -> str:
         if member.quota > 0 and 100 * member.database >= _QUOTA_PERCENT * member.quota:
             return f"the member at {member.endpoint} has used {100 * member.database // member.quota}% of its quota"
         if 100 * member.free_disk < _FREE_DISK_PERCENT * member.disk:
-            return f"the member at {member.endpoint} has less than {_FREE_DISK_PERCENT}% of its disk free"
+            return f"the member at {member.endpoint} has less than {_FREE_DISK_PERCENT}% free disk space"
     return ""
 
 
@@ -60,7 +60,7 @@ def find_urgency(options: ConnectionOptions, clock: Clock, root: Path) -> str:
                 disk = _disk_of(health.endpoint, root)
                 spaces.append(MemberSpace(str(health.endpoint), status.database_size_bytes, int(quota or 0), *disk))
     except errors.BackstayError as problem:
-        _log.info("the storage use of etcd is unknown: %s", describe_failure(problem))
+        _log.info("could not determine etcd's storage usage: %s", describe_failure(problem))
     return urgency_of(spaces, has_no_space=has_no_space)
 
 

@@ -5,23 +5,23 @@ from backstay.errors.findings import Alert, FindingKind, Route, Severity
 ALERT_UNRESOLVED = FindingKind(
     "alert-unresolved",
     Severity.WARNING,
-    "`alert` in backstay.toml refers to a file that is missing or does not contain a valid receiver. Backups continue, but that "
-    "receiver does not get any alerts.",
-    "write the webhook URL to that file, with mode 0600, and run `sudo backstay config check --test-alert`. For a CronJob, "
-    "create the Secret that `backstay deploy cronjob` or the Helm chart describes",
+    "The alert receiver file is missing or invalid. Backups continue, but alerts are not delivered to the receiver "
+    "that `alert` in backstay.toml refers to.",
+    "write the webhook URL to that file, set its mode to 0600, and run `sudo backstay config check --test-alert`. "
+    "For a CronJob, create the Secret described in the output of `backstay deploy cronjob` or the Helm chart",
     Route(is_urgent=True, is_immediate=True),
 )
 
 POINTS_DISPUTED = FindingKind(
     "points-disputed",
     Severity.WARNING,
-    "A host has marked backups for deletion, although the retention rules say to keep them. Their files still exist, and "
-    "scheduled runs do not delete them.",
-    "to keep the backups, run `backstay retention undelete REPO --all --reason TEXT`. If a person has deleted them, confirm "
-    "that with `backstay delete REPO BACKUP` on this host. Or shorten the retention in backstay.toml. "
-    "`backstay list REPO --expired` shows which host marked the backups. If nobody can explain why the host did "
-    "that, somebody may have stolen the host's key. In that case, revoke the key with `backstay revoke REPO HOST --root-key KIT`, "
-    "where KIT is the recovery kit",
+    "A host has marked backups for deletion in violation of the retention policy. Their files still exist, and "
+    "scheduled runs will not delete them.",
+    "to keep the backups, run `backstay retention undelete REPO --all --reason TEXT`. If the deletion was "
+    "intentional, confirm it with `backstay delete REPO BACKUP` on this host, or shorten the retention period in "
+    "backstay.toml. `backstay list REPO --expired` shows which host marked the backups. If you cannot explain the "
+    "deletion, that host's signing key may be compromised; revoke it with `backstay revoke REPO HOST --root-key "
+    "KIT`, where KIT is the recovery kit",
     Route(Alert.RETENTION, explained_by=(Alert.RETENTION,), is_in_storage=True),
 )
 
@@ -29,230 +29,238 @@ ACKNOWLEDGE = 'add "keys-on-host" to `accept_warnings` in backstay.toml'
 KEYS_ON_HOST = FindingKind(
     "keys-on-host",
     Severity.WARNING,
-    "The recovery kit or operator.key is on the host that is backed up, and no copy of the current keys has been tested. If the "
-    "host is lost, the backups may be unreadable. This is a note during the first day after set-up, and after a copy has been "
-    "tested. Deleting the files does not clear the warning.",
-    "copy the keys to another machine, and test the copy by pasting or piping it into `sudo backstay recipient test --identity -` "
-    f"on this host. Only then delete the originals. To acknowledge the risk instead, {ACKNOWLEDGE}",
+    "The recovery kit or operator.key is stored on the host that is being backed up, and no off-host copy of the "
+    "current keys has been tested. If the host is lost, you may be unable to decrypt the backups. This finding is "
+    "only a note during the first day after setup and once a copy has been tested. Deleting the files does not clear "
+    "the warning.",
+    "copy the keys to another machine and test the copy by pasting or piping it into `sudo backstay recipient test "
+    "--identity -` on this host. Delete the originals only after the test passes. To acknowledge the risk instead, "
+    f"{ACKNOWLEDGE}",
     Route(is_immediate=True),
 )
 
 PLAIN_COPY_BAD = FindingKind(
     "plain-copy-bad",
     Severity.ERROR,
-    "A backup file is damaged: its size or SHA-256 differs from the values in the .json file beside it.",
-    "restore another backup instead; find out what changed the file, then delete the file yourself",
+    "A backup file is corrupt: its size or SHA-256 checksum does not match its .json metadata file.",
+    "restore a different backup; find out what modified the file, then delete it manually",
 )
 
 RETENTION_WAITS = FindingKind(
     "retention-waits",
     Severity.WARNING,
-    "backstay did not mark old backups for deletion, because a safety check failed, and a person must confirm the plan. This is "
-    "normal for the first deletion after you have shortened the retention.",
-    "read the output of `backstay retention plan REPO`; if these backups may be deleted, run `backstay retention "
-    "apply REPO --plan HASH` with the hash from that output, and with --allow CHECK for each safety check that failed",
+    "Old backups were not marked for deletion because a safety check failed. An operator must confirm the retention "
+    "plan. This is expected the first time that backups expire after you shorten the retention period.",
+    "review the output of `backstay retention plan REPO`. If the listed backups can be deleted, run `backstay "
+    "retention apply REPO --plan HASH` with the hash from that output, adding --allow CHECK for each failed safety "
+    "check",
     Route(Alert.RETENTION),
 )
 
 ADD_MAINTAIN = (
-    "add the line `maintain = true` below [clusters.{}] in backstay.toml. Then `backstay run` makes drills, and "
-    "deletes expired backups. Or let another host do both. On that host, run `backstay admit REPO --maintainer --root-key KIT`, "
-    "and then `backstay run --identity FILE`, where FILE has the private key of the backups"
+    "add `maintain = true` under [clusters.{}] in backstay.toml so that `backstay run` runs drills and deletes "
+    "expired backups. To use a separate maintenance host instead, run `backstay admit REPO --maintainer --root-key "
+    "KIT` on that host, followed by `backstay run --identity FILE`, where FILE is the private key for the backups"
 )
 _LET_MAINTAIN = ADD_MAINTAIN.format("NAME")
-ASK_RUN = "run `backstay run --now` on the host that makes the backups: it tests and deletes, or prints why it does not"
-RUN_OR_RETIRE = (
-    "run `backstay run --now --cluster NAME` on the host that makes the backups. If the cluster no longer exists, or has "
-    "another name or repository, end its promise with `backstay retention retire REPO --cluster NAME`"
+ASK_RUN = (
+    "run `backstay run --now` on the backup host to run the drill and delete expired backups, or to see why it cannot"
 )
-REVOKE_SILENT = "check that host and its timer; if it is gone for good, run `{}`"
+RUN_OR_RETIRE = (
+    "run `backstay run --now --cluster NAME` on the backup host. If the cluster has been decommissioned, renamed or "
+    "moved to another repository, retire it with `backstay retention retire REPO --cluster NAME`"
+)
+REVOKE_SILENT = "check that host and its timer; if the host has been decommissioned, run `{}`"
 RPO_BREACHED = FindingKind(
     "rpo-breached",
     Severity.ERROR,
-    "The newest backup is older than the cluster's backup policy (`tier` in backstay.toml) allows.",
-    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command makes a "
-    "backup, or prints the error",
+    "The latest backup is older than the RPO. The RPO is set by the cluster's backup policy (`tier` in backstay.toml).",
+    "run `backstay run --now --cluster NAME` on the backup host to take a backup or see the error",
 )
 RTO_BREACHED = FindingKind(
     "rto-breached",
     Severity.ERROR,
-    "The last drill took longer than the cluster's backup policy (`tier` in backstay.toml) allows.",
-    "run the drill on a faster machine or from a closer repository, or choose a tier in backstay.toml that allows more time",
+    "The last drill (restore test) took longer than the RTO. The RTO is set by the cluster's backup policy (`tier` "
+    "in backstay.toml).",
+    "run the drill on a faster machine or from a closer repository, or choose a tier with a longer RTO in backstay.toml",
     Route(Alert.PROMISES, explained_by=(Alert.PROMISES,), is_in_storage=True),
 )
 RTO_UNMEASURED = FindingKind(
     "rto-unmeasured",
     Severity.WARNING,
-    "backstay has no record of a drill, so it does not know how long a restore takes. With a built-in backup policy, "
-    "this finding is a note in the first three days of backups, and then a warning. With a policy of your own ([tiers.NAME] "
-    "in backstay.toml), it is a warning from the start.",
+    "The restore time is unknown because no drill (restore test) has been recorded. With a built-in backup policy, "
+    "this finding is a note for the first three days and a warning after that. With a custom policy ([tiers.NAME] in "
+    "backstay.toml), it is always a warning.",
     _LET_MAINTAIN,
     Route(explained_by=(Alert.CHECKS,)),
 )
 DRILL_OVERDUE = FindingKind(
     "drill-overdue",
     Severity.WARNING,
-    "Backups are being made, but there has been no drill for days.",
+    "Backups are being taken, but no drill (restore test) has run for several days.",
     _LET_MAINTAIN,
     Route(explained_by=(Alert.CHECKS,)),
 )
 DRILL_FAILED = FindingKind(
     "drill-failed",
     Severity.ERROR,
-    "The last drill from one repository has failed. Until a drill passes, backstay's automatic deletion of expired "
-    "backups (`maintain = true` in backstay.toml) pauses in this repository.",
-    "repeat the drill with `backstay verify REPO --level drilled --identity FILE`, which prints what is wrong. With `maintain = "
-    "true`, you can also repeat the drill with `backstay run --now` on the host that makes the backups",
+    "The last drill (restore test) from a repository failed. Automatic deletion of expired backups (`maintain = "
+    "true` in backstay.toml) is paused in that repository until a drill passes.",
+    "repeat the drill with `backstay verify REPO --level drilled --identity FILE` to see the error. With `maintain = "
+    "true`, you can also repeat it by running `backstay run --now` on the backup host",
     Route(explained_by=(Alert.CHECKS,)),
 )
 DELETION_OVERDUE = FindingKind(
     "deletion-overdue",
     Severity.WARNING,
-    "Backups expired days ago, and nobody has deleted them. The repository may fill up.",
+    "Backups that expired several days ago have not been deleted. The repository may run out of space.",
     _LET_MAINTAIN,
     Route(explained_by=(Alert.CHECKS, Alert.RETENTION)),
 )
 BACKUP_LEFT_BEHIND = FindingKind(
     "backup-left-behind",
     Severity.NOTE,
-    "The last backup of a host does not expire, because no later backup was compared with it. The host has gone, or has lost "
-    "its state.",
-    "if etcd has lost nothing since that backup, let it expire with `backstay hold remove REPO ID --reason TEXT`",
+    "A host's last backup cannot expire because no later backup was compared with it to check for data loss. The "
+    "host was removed or has lost its state directory.",
+    "if etcd has not lost any data since that backup, allow the backup to expire with `backstay hold remove REPO ID "
+    "--reason TEXT`",
 )
 BACKUP_IN_FUTURE = FindingKind(
     "backup-in-future",
     Severity.WARNING,
-    "The last backup has a time in the future, so its age is unknown. A clock is wrong, or was wrong when the backup was made.",
-    "check the clocks of this host and of the host that makes the backups; then make a new backup, with `backstay run --now`",
+    "The last backup is dated in the future, so its age is unknown. A system clock is wrong, or was wrong when the "
+    "backup was taken.",
+    "check the clocks on this host and the backup host, then take a new backup with `backstay run --now`",
 )
 NOTHING_SAVED = FindingKind(
     "nothing-saved",
     Severity.ERROR,
-    "backstay found no backup of this cluster in the repositories that it could read.",
-    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command makes a "
-    "backup, or prints the error",
+    "No backup of this cluster was found in any readable repository.",
+    "run `backstay run --now --cluster NAME` on the backup host to take a backup or see the error",
 )
 COPY_BEHIND = FindingKind(
     "copy-behind",
     Severity.WARNING,
-    "One repository does not have the newest backups, which another repository has.",
-    "run `backstay run --now --cluster NAME` on the host that makes the backups: the command sends a new "
-    "backup to the repository, or prints the error",
+    "A repository is missing recent backups that exist in another repository.",
+    "run `backstay run --now --cluster NAME` on the backup host to upload a new backup to the repository or see the error",
 )
 COPY_UNREACHABLE = FindingKind(
     "copy-unreachable",
     Severity.WARNING,
-    "The backups in one repository could not be read.",
-    "check the location of the repository in backstay.toml, the credentials and the network",
+    "A repository could not be read.",
+    "check the repository location in backstay.toml, the credentials and network connectivity",
     Route(explained_by=(Alert.ARCHIVE,)),
 )
 COPY_ELSEWHERE = FindingKind(
     "copy-elsewhere",
     Severity.NOTE,
-    "This machine makes no backups of the cluster, and lacks the directory of one repository. That is usual for a disk of "
-    "another host. Its state is unknown here, but the troubles that its host has recorded are shown.",
-    "to see this repository, run `backstay status` on a host that makes the backups",
+    "A repository directory does not exist on this machine, which does not back up the cluster. This is expected if "
+    "the repository is on another host's disk. The repository cannot be checked from here, but any problems recorded "
+    "by its host are shown.",
+    "to check this repository, run `backstay status` on a backup host",
 )
 COPY_TAMPERED = FindingKind(
     "copy-tampered",
     Severity.ERROR,
-    "The backups in one repository were damaged, or changed by somebody else: a signature or a hash is wrong, or "
-    "backups that existed before are missing.",
-    "do not restore from this repository; find out who can write to it, or whether a lifecycle rule deletes its files; "
-    "then run `backstay repair REPO`",
+    "A repository is corrupt or has been tampered with: a signature or checksum is invalid, or previously stored "
+    "backups are missing.",
+    "do not restore from this repository. Check who has write access to it and whether a lifecycle rule is deleting "
+    "its files, then run `backstay repair REPO`",
     Route(explained_by=(Alert.CHECKS,)),
 )
 COPIES_MISSING = FindingKind(
     "copies-missing",
     Severity.WARNING,
-    "A recommended copy of the backups is missing or out of date. By the 3-2-1 rule, you need two copies beside etcd itself, on "
-    "different storage systems, and one of them at another site. backstay also asks for a copy in an object store, and for a "
-    "copy that is readable without backstay. This finding is only a note if at least two repositories have up-to-date backups, "
-    "or if backstay.toml names only one.",
+    "A recommended copy of the backups is missing or out of date. The 3-2-1 rule requires two copies in addition to "
+    "etcd itself, on different storage systems, with one of them off-site. backstay also recommends one copy in "
+    "object storage and one that can be read without backstay. This finding is only a note if at least two "
+    "repositories are up to date, or if only one is configured in backstay.toml.",
     "add a repository with `backstay config add --to REPO`; if one is out of date, run `backstay run --now --cluster NAME`",
 )
 VERIFICATION_OLD = FindingKind(
     "verification-old",
     Severity.WARNING,
-    "In one repository, no backup was verified in the last 30 days.",
-    "run `backstay verify REPO --all --identity FILE`, where FILE has a key that decrypts the backups; then search the log of "
-    "`backstay run` for the reason why the backups were not verified",
+    "A repository has not had any of its backups verified in the last 30 days.",
+    "run `backstay verify REPO --all --identity FILE`, where FILE is a private key for the backups, then check the "
+    "log of `backstay run` to find out why they were not verified",
     Route(explained_by=(Alert.CHECKS,)),
 )
 VERIFICATION_FAILED = FindingKind(
     "verification-failed",
     Severity.ERROR,
-    "A backup failed a check and has not passed that check since. It may not be possible to restore this backup. A failed "
-    "drill has another code, `drill-failed`.",
-    "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason (FILE has the private key of the "
-    "backups); restore only backups that pass this verification. If files are damaged, run `backstay repair REPO`",
+    "A backup failed verification and has not passed since. It may not be restorable. Failed drills are reported "
+    "separately as `drill-failed`.",
+    "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason, where FILE is a private key "
+    "for the backups. Restore only backups that pass verification. If files are corrupt, run `backstay repair REPO`",
     Route(explained_by=(Alert.CHECKS,)),
 )
 ATTEMPT_FAILED = FindingKind(
     "attempt-failed",
     Severity.WARNING,
-    "The last scheduled attempt to make a backup failed. `backstay status` reports an error when the newest backup becomes "
-    "too old.",
-    "run `backstay run --now --cluster NAME`, which tries again at once, and prints the error if it fails",
+    "The last scheduled backup failed. `backstay status` reports an error once the latest backup is older than the RPO.",
+    "run `backstay run --now --cluster NAME` to retry immediately and see any error",
     Route(Alert.BACKUPS),
 )
 RUN_KILLED = FindingKind(
     "run-killed",
     Severity.WARNING,
-    "A run on this host was killed before it had finished its work.",
-    "if this host was not restarted, read the log of the run: it may need more memory or more time",
+    "A run on this host was killed before it finished.",
+    "unless this host was rebooted, check the log of the run; it may need more memory or a longer timeout",
 )
 UNIT_FAILED = FindingKind(
     "unit-failed",
     Severity.WARNING,
-    "systemd could not start the unit that makes the backups, or has ended it.",
-    "remove the cause; the next run then makes a backup, which ends this warning. The journal of the unit has the details",
+    "The systemd backup unit failed to start or was terminated.",
+    "check the unit's journal and fix the cause. The next run will then take a backup, which clears this warning",
 )
 HOST_SILENT = FindingKind(
     "host-silent",
     Severity.WARNING,
-    "A host that took turns with this one no longer runs backstay. The other hosts make its backups.",
+    "One of the cluster's backup hosts is no longer running backstay. The remaining hosts have taken over its backups.",
     REVOKE_SILENT.format("backstay revoke HOST --root-key KIT"),
 )
 DEFRAGMENTATION_FAILED = FindingKind(
     "defragmentation-failed",
     Severity.WARNING,
-    "The scheduled defragmentation was refused, failed or was interrupted. It is not repeated before its next scheduled time.",
-    "check the cluster with `sudo backstay doctor`; then run `sudo backstay defragment` on this host, or wait for the next "
-    "scheduled time",
+    "The scheduled defragmentation was refused, failed or was interrupted. It will not be retried until its next "
+    "scheduled time.",
+    "check the cluster with `sudo backstay doctor`, then run `sudo backstay defragment` on this host or wait for the "
+    "next scheduled time",
     Route(alert=None),
 )
 DEFRAGMENTATION_SKIPPED = FindingKind(
     "defragmentation-skipped",
     Severity.WARNING,
-    "The scheduled defragmentation skipped a member, because its disk is too full for a copy of its database, or because it is the "
-    "only member and its disk cannot be checked.",
-    "make sure that the member's disk has space for a copy of its database; then run `sudo backstay defragment` on this host",
+    "The scheduled defragmentation skipped a member. Either the member does not have enough disk space for a copy of "
+    "its database, or it is the only member and its disk space cannot be checked.",
+    "make sure that the member has enough disk space for a copy of its database, then run `sudo backstay defragment` "
+    "on this host",
     Route(alert=None),
 )
 TROUBLE_OPEN = FindingKind(
     "trouble-open",
     Severity.WARNING,
-    "The last run on a host could not keep a promise of backstay.toml, such as a lock, a recipient or the retention.",
-    "solve the problem that this finding names; `backstay run --now` then shows whether it is over",
+    "The last run on a host did not meet a requirement in backstay.toml, such as an object lock, a recipient or the "
+    "retention policy.",
+    "fix the reported problem, then run `backstay run --now` to confirm that it is resolved",
     Route(alert=None),
 )
 ARCHIVE_BEHIND = FindingKind(
     "archive-behind",
     Severity.WARNING,
-    "The archive of changes in one repository has received nothing for minutes. If the cluster were lost now, the "
-    "newest changes could be lost too.",
-    "on the host that makes the backups, look at the service that runs `backstay run` or `backstay archive`: "
-    "start the service if it has stopped, otherwise read its log",
+    "Continuous archiving to a repository is several minutes behind. If the cluster were lost now, its most recent "
+    "changes could be lost too.",
+    "on the backup host, check the service that runs `backstay run` or `backstay archive`. Start it if it has "
+    "stopped; otherwise, read its log",
     Route(Alert.ARCHIVE),
 )
 CHANGES_UNSAVED = FindingKind(
     "changes-unsaved",
     Severity.WARNING,
-    "With `keep_changes`, each run saves etcd's changes, but no repository has received them for an hour. If the cluster were "
-    "lost now, the changes of that time would be lost too.",
-    "run `backstay run --now --cluster NAME`, which saves them, or prints the error. If the runs do not start by themselves, "
-    "run `sudo backstay deploy systemd --start`",
+    "No etcd changes have been archived to any repository for an hour, although `keep_changes` is set. If the "
+    "cluster were lost now, the changes from that period would be lost too.",
+    "run `backstay run --now --cluster NAME` to archive the changes or see the error. If scheduled runs are not "
+    "starting, run `sudo backstay deploy systemd --start`",
     Route(Alert.ARCHIVE),
 )
 AUTH_UNSAVED = FindingKind(
@@ -265,51 +273,51 @@ AUTH_UNSAVED = FindingKind(
 ARCHIVE_FAILING = FindingKind(
     "archive-failing",
     Severity.WARNING,
-    "The archive of changes cannot read etcd, or cannot store what it has read. If the cluster were lost now, the newest "
-    "changes could be lost too.",
-    "solve the problem that this finding names; the archive tries again by itself, and continues without a gap if etcd still has "
-    "the changes",
+    "Continuous archiving cannot read from etcd or cannot store the changes. If the cluster were lost now, its most "
+    "recent changes could be lost too.",
+    "fix the reported problem. Archiving is retried automatically and resumes without a gap if etcd has not yet "
+    "compacted the missing changes",
     Route(Alert.ARCHIVE),
 )
 ARCHIVE_GAP = FindingKind(
     "archive-gap",
     Severity.WARNING,
-    "`backstay status` has found that the archive of etcd's changes has a gap, because a file is missing, damaged or forged. "
-    "You cannot restore the moments between that file and the first backup after it. `verify` reports the same fault as "
-    "archive-damaged.",
-    "run `backstay backup REPO` on the host that writes the archive; if that host still has a local copy of the missing "
-    "changes, the new backup repairs the gap",
+    "The change archive has a gap because a file is missing, corrupt or forged. Point-in-time recovery is not "
+    "possible between that file and the next backup. `backstay status` reports this code, while `verify` reports the "
+    "same problem as archive-damaged.",
+    "run `backstay backup REPO` on the archiving host; if that host still has a local copy of the missing changes, "
+    "the new backup repairs the gap",
 )
 
 SLOT_MISSING = FindingKind(
     "slot-missing",
     Severity.WARNING,
-    "Vault or AWS KMS did not answer during the backup, so you cannot decrypt this backup with that service. The other keys of "
-    "the repository can decrypt it.",
-    "repair the connection from this host to the key service; then run `backstay recipient rewrap REPO --identity FILE`, so that "
-    "the key service can decrypt existing backups too",
+    "Vault or AWS KMS did not respond during the backup, so this backup cannot be decrypted with that service. It "
+    "can still be decrypted with the repository's other keys.",
+    "restore connectivity from this host to the key service, then run `backstay recipient rewrap REPO --identity "
+    "FILE` so that the service can also decrypt existing backups",
     Route(Alert.PROMISES),
 )
 
 POINTS_VANISHED = FindingKind(
     "points-vanished",
     Severity.WARNING,
-    "The repository has far fewer backups than when backstay last ran on this host.",
-    "if nobody has shortened the retention, somebody may be deleting backups: run `backstay list REPO --expired` "
-    "and `backstay check REPO` at once",
+    "The number of backups in the repository has dropped sharply since backstay last ran on this host.",
+    "unless the retention period was shortened, backups may have been deleted without authorisation; run `backstay "
+    "list REPO --expired` and `backstay check REPO` immediately",
     Route(Alert.RETENTION),
 )
 
 TIMER_REMOVED = FindingKind(
     "timer-removed",
     Severity.NOTE,
-    "The timer of this host was removed. Unless something else starts the runs, no further backup is made.",
-    "to make backups again, run `sudo backstay deploy systemd --start`",
+    "The backup timer on this host was removed. No further backups will be taken unless another scheduler starts backstay.",
+    "to resume backups, run `sudo backstay deploy systemd --start`",
 )
 TIMER_SLOW = FindingKind(
     "timer-slow",
     Severity.NOTE,
-    "The timer of this host was written by an earlier release, or for other settings, and starts the runs too rarely. "
-    "Backups may be late, and etcd may forget a deleted namespace before a run saves it.",
+    "The backup timer on this host does not run often enough, because it was generated by an earlier version or for "
+    "different settings. Backups may be late, and etcd may compact a deleted namespace before it is backed up.",
     "run `sudo backstay deploy systemd --start`",
 )

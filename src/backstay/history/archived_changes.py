@@ -87,7 +87,7 @@ class ArchiveComparison:
             item = decode_key_value(record.value)
             is_same_key = item.create_revision == keys.create_revisions[at]
             is_possible = item.version < keys.versions[at] if is_same_key else keys.create_revisions[at] == record.main
-        return "" if is_possible else f"a key in etcd did not go through its archived change at revision {record.main}"
+        return "" if is_possible else f"a key in etcd does not reflect its archived change at revision {record.main}"
 
     @cached_property
     def _by_age(self) -> list[int]:
@@ -102,4 +102,4 @@ class ArchiveComparison:
 
 
 def _other_content(revision: int) -> str:
-    return f"revision {revision} has different content in etcd than in the archive"
+    return f"the content of revision {revision} differs between etcd and the change archive"

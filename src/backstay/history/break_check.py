@@ -115,7 +115,7 @@ class BreakCheck:
         if stored.outcome is Outcome.BREAK and is_unexplained:
             # Without a new lineage, the host had only its `fallback`.
             kind = BreakKind.CHANGES_LOST if is_of_archive else BreakKind.OTHER_HISTORY
-            broken = Break(kind, f"the backup {backup.name} has found that")
+            broken = Break(kind, f"detected by backup {backup.name}")
             return replace(found, previous=stored.other, broken=broken, after_last=broken)
         return found
 
@@ -137,7 +137,7 @@ class BreakCheck:
             return replace(found, previous=known[-1].name, is_overtaken=True)
         counts_since = partial(self._counts_since, new.state)
         last, broken = break_after_last(new.state, known, before, self.max_key_loss, counts_since)
-        _log.info("revision %d after the backup %s: %s", new.state.revision, last.name, broken or "no break")
+        _log.info("revision %d after the backup %s: %s", new.state.revision, last.name, broken or "no history break")
         has_left = broken.has_left_history if broken else before.is_empty and not may_continue(new.state, before)
         return replace(
             found,
@@ -260,6 +260,6 @@ class BreakCheck:
 
 def _unheld_finding(found: Compared, problem: errors.BackstayError) -> Finding:
     if found.broken is None:
-        return BACKUP_UNCOMPARED.at(found.new.name, f"it was not compared with the backup before it: {problem}")
-    evidence = f"after this backup, {found.broken}; it could not be held, and the next backup tries again: {problem}"
+        return BACKUP_UNCOMPARED.at(found.new.name, f"it was not compared with the previous backup: {problem}")
+    evidence = f"after this backup, {found.broken}; a hold could not be placed on it, and the next backup will retry: {problem}"
     return HISTORY_BREAK.at(found.previous, evidence)

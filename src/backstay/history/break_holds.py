@@ -19,8 +19,8 @@ lazy from backstay.history.ledger import Compared, KnownBreaks, Ledger
 lazy from backstay.history.releases import apply_recoveries
 
 _AFTER_UNHELD_BREAK = (
-    "to get the data back, run `sudo backstay recover` on etcd's host; if the change was intended, make a backup, and remove "
-    "the hold that it sets"
+    "to recover the data, run `sudo backstay recover` on an etcd host; if the change was intentional, take a backup "
+    "and then remove the hold that it creates"
 )
 
 
@@ -50,7 +50,7 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
         why = BreakKind.REVERTED.value
     elif stored.outcome in (Outcome.BREAK, Outcome.REVERTED) and not ledger.holds_first:
         previous = stored.other
-        why = f"the backup {memory.later.id} has found a break"
+        why = f"backup {memory.later.id} detected a history break"
     else:
         return []
     with suppress(*DAMAGE):
@@ -63,7 +63,7 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
             has_witness(ledger.backups(), previous, last.members) for last in memory.remembered[-1:]
         ):
             return []
-    evidence = f"after the backup {previous}, {why}; the next backup holds it"
+    evidence = f"after backup {previous}, {why}; the next backup will place a hold on it"
     return [HISTORY_BREAK.at(place, evidence, remedy=_AFTER_UNHELD_BREAK)]
 
 

@@ -51,7 +51,7 @@ def find_break(
         return Break(BreakKind.ALL_KEYS_LOST if state.is_empty else BreakKind.KEYS_LOST, describe_fall(state, backup))
     if is_accepted(state, backup_id, max_key_loss, since=backup):
         return None
-    evidence = f"revision {backup.revision} then, {state.revision} now"
+    evidence = f"revision {backup.revision} before, {state.revision} now"
     if (missing := missing_keys(state, backup)) is not None:
         evidence += f"; {missing} of {backup.key_count} keys are missing"
     return Break(BreakKind.WENT_BACK if state.revision < backup.revision else BreakKind.OTHER_HISTORY, evidence)
@@ -62,7 +62,7 @@ def find_fall(state: Fingerprint, keys: int | None, max_key_loss: float) -> Brea
     if keys is None or state.counted_keys is None or not has_fallen(keys, state.counted_keys, max_key_loss):
         return None
     kind = BreakKind.ALL_KEYS_LOST if state.is_empty else BreakKind.KEYS_LOST
-    return Break(kind, f"users' keys fell from {keys} to {state.counted_keys}")
+    return Break(kind, f"the number of user keys dropped from {keys} to {state.counted_keys}")
 
 
 def continues_whole(state: Fingerprint, older: Fingerprint, max_key_loss: float) -> bool:
@@ -104,7 +104,7 @@ def revert_break(state: Fingerprint, forgotten_id: str, name: str, max_key_loss:
     """The break of a host that does not remember its own backup `name`; None if a recovery has decided about that backup."""
     if is_accepted(state, forgotten_id, max_key_loss):
         return None
-    return Break(BreakKind.REVERTED, f"it does not remember its own backup {name}")
+    return Break(BreakKind.REVERTED, f"it has no record of its own backup {name}")
 
 
 def is_accepted(state: Fingerprint, backup_id: str, max_key_loss: float, since: Fingerprint | None = None) -> bool:

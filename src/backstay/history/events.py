@@ -23,12 +23,12 @@ _LAST_MESSAGE_FOR = timedelta(days=1)
 _HAPPENINGS = {
     None: "etcd may have lost data",
     BreakKind.NEW_HOSTS: "etcd may have lost data",
-    BreakKind.WENT_BACK: "etcd was emptied or restored",
-    BreakKind.OTHER_HISTORY: "etcd was emptied or restored",
-    BreakKind.CHANGES_LOST: "etcd went back to an earlier state",
+    BreakKind.WENT_BACK: "etcd was wiped or restored",
+    BreakKind.OTHER_HISTORY: "etcd was wiped or restored",
+    BreakKind.CHANGES_LOST: "etcd was rolled back to an earlier state",
     BreakKind.KEYS_LOST: "many keys were deleted",
-    BreakKind.ALL_KEYS_LOST: "all keys of users were deleted",
-    BreakKind.REVERTED: "the host of the backups was reverted (perhaps with etcd)",
+    BreakKind.ALL_KEYS_LOST: "all user keys were deleted",
+    BreakKind.REVERTED: "the backup host was reverted (possibly along with etcd)",
 }
 
 
@@ -95,7 +95,7 @@ class Event:
         if self.deletion is not None:
             return describe_deletion(self.deletion, with_names=with_names)
         if self.backup.counts:
-            return "the number of users' keys fell from {} to {}".format(*self.backup.counts)
+            return "the number of user keys dropped from {} to {}".format(*self.backup.counts)
         return _HAPPENINGS[self.backup.kind]
 
     def when(self, now: datetime) -> str:
@@ -115,12 +115,12 @@ class Event:
         if self.last_saved - self.backup.since > _SAME_RUN:
             newest = (one for one, kept in self.kept.items() if self.last_saved - self._saved_in(kept) <= _SAME_RUN)
             places = _listed(list(dict.fromkeys(finding.subject for finding in newest)))
-            return f"The last state before that, of {saved}, is saved in {places}."
-        held = f"The backup of {saved} has the data, and is protected in {_listed(self.places)}."
+            return f"The last state before the loss, from {saved}, is stored in {places}."
+        held = f"The backup from {saved} contains the data and is on hold in {_listed(self.places)}."
         if (last := self.backup.last_state) is None:
             return held
-        when = "" if last.time is None else f", at {_time_text(last.time, now)} UTC,"
-        return f"{held} The changes up to the deletion{when} are saved too."
+        when = "" if last.time is None else f"at {_time_text(last.time, now)} UTC"
+        return f"{held} Changes up to the deletion{when} are also saved."
 
     def steps(self, *, with_names: bool = True) -> list[tuple[str, Command]]:
         """The two ways to end the event, each with a label."""
@@ -151,12 +151,12 @@ class Event:
     def _way_back(self, *, with_names: bool) -> tuple[str, Command]:
         kept, deletion = self.backup, self.deletion
         if kept.kind is None:
-            return "Compare it", suggest(OWN, "sudo backstay recover --plan")
+            return "To compare", suggest(OWN, "sudo backstay recover --plan")
         if kept.kind is BreakKind.CHANGES_LOST:
             time = f"{self.last_saved:%Y-%m-%dT%H:%M:%SZ}"
-            return "Bring it back", suggest(OWN, "sudo backstay recover --at {}", time)
+            return "To restore", suggest(OWN, "sudo backstay recover --at {}", time)
         if not (kept.kind.is_suspicion or self.is_over or (deletion and deletion.has_objects)):
-            return "Bring it back", suggest(OWN, "sudo backstay doctor")
+            return "To restore", suggest(OWN, "sudo backstay doctor")
         source = state = fragment("{}", kept.source)
         if not kept.is_plain:
             source = fragment("{}{}", self.finding.subject, self._cluster_option)
@@ -169,12 +169,12 @@ class Event:
             state = fragment("{} --at {}", source, last.at)
             at = options("--at", [] if last.is_found_by_name else [last.at])
         if deletion is not None and not deletion.has_objects:
-            return "See the keys", suggest(OWN, "backstay keys {}", state)
+            return "To list keys", suggest(OWN, "backstay keys {}", state)
         names = self.namespaces if with_names else []
         if not names:
-            return "See what", suggest(OWN, "backstay kube lost --from {}", state)
+            return "To inspect", suggest(OWN, "backstay kube lost --from {}", state)
         selection = arguments(f"namespace/{name}" for name in names) if names[1:] else fragment("-n {}", names[0])
-        return "Bring it back", suggest(OWN, "backstay kube restore {} {}{}", source, selection, at)
+        return "To restore", suggest(OWN, "backstay kube restore {} {}{}", source, selection, at)
 
     def _times(self, now: datetime) -> list[str]:
         times = self.last_saved, max(self.backup.until, self.last_saved)
@@ -244,9 +244,7 @@ def describe_deletion(deletion: MassDeletion, *, with_names: bool = True) -> str
 
 
 def _describe_rest(deletion: MassDeletion, *, with_names: bool) -> str:
-    back = (
-        f"{deletion.deleted - deletion.missing} of {counted(deletion.deleted, f'deleted {_noun(deletion)}')} are back"
-    )
+    back = f"{deletion.deleted - deletion.missing} of {counted(deletion.deleted, f'deleted {_noun(deletion)}')} exist again"
     rest: Counter[str] = Counter()
     for group in (group for group in deletion.groups if group.missing and group.resource):
         rest[f"{group.resource} in {group.namespace}" if with_names and group.namespace else group.resource] += (
@@ -254,7 +252,7 @@ def _describe_rest(deletion: MassDeletion, *, with_names: bool) -> str:
         )
     if not rest:
         return back
-    return f"{back}; not back: {_listed([f'{count} of the {name}' for name, count in rest.most_common()])}"
+    return f"{back}; still missing: {_listed([f'{count} {name}' for name, count in rest.most_common()])}"
 
 
 def _main_namespaces(deletion: MassDeletion) -> Counter[str]:

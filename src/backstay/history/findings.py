@@ -47,9 +47,10 @@ def uncompared_findings(
 def _uncompared_finding(place: str, kept: KeptBackup, release: str) -> Finding:
     finding = BACKUP_UNCOMPARED.at(
         place,
-        f"no later backup was compared with {kept.name} of {kept.since:%Y-%m-%d %H:%M} UTC, and etcd may have lost data",
+        f"etcd may have lost data, and no later backup was compared with {kept.name} from {kept.since:%Y-%m-%d %H:%M} UTC",
         remedy=advice(
-            "compare it with etcd, on etcd's host: `sudo backstay recover --plan --identity FILE`; if nothing is missing, {}",
+            "compare it with etcd by running `sudo backstay recover --plan --identity FILE` on an etcd host; if no "
+            "data is missing, {}",
             release,
         ),
     )
@@ -60,6 +61,9 @@ def forgetful_findings(place: str, backups: Sequence[StoredBackup]) -> tuple[Fin
     """A finding if the host of the newest `backups` of a cluster loses its state directory again and again."""
     if (count := forgotten_in_a_row(backups)) <= _MOST_FIRST_BACKUPS:
         return ()
-    evidence = f"the host remembered no earlier backup in its last {count} runs, so a loss of data may go unnoticed"
-    remedy = "keep the state directory between runs: put it on a lasting volume, and name it in BACKSTAY_STATE_DIR"
+    evidence = f"the host had no record of an earlier backup in its last {count} runs, so data loss may go undetected"
+    remedy = (
+        "preserve the state directory between runs by putting it on a persistent volume and setting "
+        "BACKSTAY_STATE_DIR to its path"
+    )
     return (BACKUP_UNCOMPARED.at(place, evidence, remedy=remedy),)

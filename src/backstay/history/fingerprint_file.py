@@ -47,7 +47,7 @@ def read_header(file: BinaryIO) -> tuple[dict[str, Any], Fingerprint]:
     with decoding_json():
         header: dict[str, Any] = json.loads(file.readline(_LONGEST_HEADER))
         if header["format"] != _FORMAT:
-            raise ValueError("another release of backstay wrote the file")
+            raise ValueError("the file was written by a different version of backstay")
         return header, Fingerprint(
             revision=int(header["revision"]),
             compact_revision=int(header["compact_revision"]),
@@ -70,7 +70,7 @@ def read_fingerprint(file: BinaryIO) -> Fingerprint:
         keys.folders = from_json(tuple[Folder, ...], header.get("folders", []))
         keys.unmanaged = list(map(int, header.get("unmanaged", ())))
     if not all(0 <= folder.start < lengths["keys"] for folder in keys.folders):
-        raise ValueError("a folder lies outside the keys")
+        raise ValueError("a key prefix is out of range")
     columns = _columns(records, keys)
     # The size is checked first, because a damaged length must not make us allocate more than the file has.
     size = sum(lengths[name] * column.itemsize for name, column in columns) + lengths["keys"]
@@ -92,7 +92,7 @@ def decoding_json() -> Iterator[None]:
     try:
         yield
     except (KeyError, TypeError, OverflowError) as problem:
-        raise ValueError(f"a field of the first line is missing or invalid: {problem}") from problem
+        raise ValueError(f"a header field is missing or invalid: {problem}") from problem
 
 
 def _columns(records: RecordIndex, keys: KeyTable) -> list[tuple[str, array[int]]]:

@@ -82,7 +82,8 @@ class Suspicion(LossFinding):
 def suspicion_finding(subject: str, evidence: str, backup: str, if_intended: str) -> Suspicion:
     """The finding about many keys that are gone since `backup`, which is named as --from takes it."""
     look = advice(
-        "see what is missing: `sudo backstay kube lost --from {}`, or without Kubernetes `sudo backstay keys {}`",
+        "check what is missing with `sudo backstay kube lost --from {}`, or with `sudo backstay keys {}` if you do "
+        "not use Kubernetes",
         backup,
         backup,
     )
@@ -91,7 +92,7 @@ def suspicion_finding(subject: str, evidence: str, backup: str, if_intended: str
         HISTORY_BREAK.severity,
         subject,
         evidence,
-        f"{look}; if that was intended, {if_intended}",
+        f"{look}; if the deletion was intentional, {if_intended}",
         backup=backup,
     )
 
@@ -113,13 +114,15 @@ class OpenHold:
 def hold_finding(place: str, hold: OpenHold) -> LossFinding:
     """A warning about `hold`, or only a note once most keys are back."""
     if hold.has_most_keys_back:
-        evidence = f"the backup {hold.backup} stays held, because it may have deleted keys that are not back"
+        evidence = (
+            f"backup {hold.backup} remains on hold because it may contain deleted keys that have not been restored"
+        )
         finding = KEYS_NOT_BACK.at(place, evidence, remedy=f"if you do not need them, {hold.removal}")
     elif hold.is_suspicion:
         finding = suspicion_finding(place, hold.evidence, hold.source, hold.removal)
     else:
         remedy = advice(
-            "to get the data back, run `sudo backstay doctor` on etcd's host; if the change was intended, {}",
+            "to recover the data, run `sudo backstay doctor` on an etcd host; if the change was intentional, {}",
             hold.removal,
         )
         finding = HISTORY_BREAK.at(place, hold.evidence, remedy=remedy)

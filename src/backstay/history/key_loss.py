@@ -66,7 +66,7 @@ def describe_fall(state: Fingerprint, earlier: Fingerprint) -> str:
     fallen = [name for name in before if name and now.get(name, 0) < before[name]]
     fallen.sort(key=lambda name: now.get(name, 0) - before[name])
     largest = ", ".join(f"{name} from {before[name]} to {now.get(name, 0)}" for name in fallen[:_NAMED_RESOURCES])
-    return f"users' keys fell from {counts[0]} to {counts[1]}" + (f" ({largest})" if largest else "")
+    return f"the number of user keys dropped from {counts[0]} to {counts[1]}" + (f" ({largest})" if largest else "")
 
 
 def with_count(counts: Sequence[KeyCount], time: datetime, state: Fingerprint) -> tuple[KeyCount, ...]:

@@ -46,7 +46,9 @@ def hold_findings(
 
 def _unreadable_finding(name: str, problem: errors.BackstayError) -> Finding:
     repair = suggest(OWN, "backstay repair {} --dry-run", name)
-    return HISTORY_BREAK.at(name, f"a hold that may be for a break cannot be read: {problem}", remedy=f"run `{repair}`")
+    return HISTORY_BREAK.at(
+        name, f"cannot read a hold that may have been placed for a history break: {problem}", remedy=f"run `{repair}`"
+    )
 
 
 def _open_hold(repository: Repository, hold: Hold, name: str, find_deletion: FindDeletion) -> OpenHold:
@@ -55,7 +57,7 @@ def _open_hold(repository: Repository, hold: Hold, name: str, find_deletion: Fin
     return OpenHold(
         backup=backup,
         source=f"{name}@{backup}",
-        evidence=f"the backup {backup} is held since {hold.time:%Y-%m-%d %H:%M} UTC: {escaped(hold.reason)}",
+        evidence=f"backup {backup} has been on hold since {hold.time:%Y-%m-%d %H:%M} UTC: {escaped(hold.reason)}",
         is_suspicion=hold.is_suspicion,
         has_most_keys_back=has_most_keys_back(repository, hold),
         removal=f"run `{remove}`",

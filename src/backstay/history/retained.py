@@ -91,11 +91,11 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
         host = _host_of(repository, point)
         has_begun_anew = any(_takes_over(repository, first, point) for first in first_backups)
         if point.id in waiting and point.id not in held and (point.cluster in passed or has_begun_anew):
-            why = f"its host, {host}, has made none since, or has lost its state"
+            why = f"its host, {host}, has not taken a backup since then or has lost its state directory"
             if point.comparison is None:
-                why = "it was imported, or made by an earlier release"
+                why = "it was imported or taken by an earlier version of backstay"
             found[point.id] = (
-                f"the backup {point.id} of {point.time:%Y-%m-%d %H:%M} UTC does not expire, because no later backup was "
+                f"backup {point.id} from {point.time:%Y-%m-%d %H:%M} UTC cannot expire because no later backup was "
                 f"compared with it: {why}"
             )
         comparison = point.comparison

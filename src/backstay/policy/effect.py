@@ -70,13 +70,13 @@ def describe_kept(tier: Tier) -> str:
     """Which backups stay, including the recent ones that no rule names, and how many these are."""
     policy, a_day = tier.retention, backups_a_day(tier)
     has_more = tier.thinning is not None and a_day > 1
-    recent = f", and all of the last {span_text(policy.all_within)}" if has_more else ""
+    recent = f", plus all from the last {span_text(policy.all_within)}" if has_more else ""
     return f"{tier.kept}{recent}: about {counted(kept_backups(policy, a_day), 'backup')}"
 
 
 def describe_changes(kept: Period) -> str:
     """What `keep_changes` keeps."""
-    return f"every change for {span_text(kept.length)}"
+    return f"all changes for {span_text(kept.length)}"
 
 
 def burst_warning(tier: Tier) -> str:
@@ -86,6 +86,6 @@ def burst_warning(tier: Tier) -> str:
         return ""
     once = " ".join(["0", *schedule.cron.text.split()[1:]])
     return (
-        f"the schedule `{schedule.cron.text}` starts a backup every minute, and then pauses for up to "
-        f"{span_text(schedule.longest_pause)}; for one backup in each of these hours, write `{once}`"
+        f"the schedule `{schedule.cron.text}` starts a backup every minute and then pauses for up to "
+        f"{span_text(schedule.longest_pause)}; to take one backup in each of these hours, use `{once}`"
     )

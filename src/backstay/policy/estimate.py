@@ -87,7 +87,7 @@ class Estimate:
 def estimate(interval: Interval, every: timedelta, keep: timedelta) -> Estimate:
     """Estimate a schedule with one point per `every`, kept for `keep`. Raises `ValueError` if `keep` is shorter than `every`."""
     if every <= timedelta(0) or keep < every:
-        raise ValueError("backups must be kept at least as long as the time between two backups")
+        raise ValueError("the retention period must be at least as long as the backup interval")
     points = keep // every
     on_one_base = points_on_one_base(interval, every)
     bases = math.ceil(points / on_one_base)

@@ -33,7 +33,7 @@ class Thinning:
         return max([*spans, Period(every.count * max(self.last, 1), every.unit)], key=lambda period: period.length)
 
     def __str__(self) -> str:
-        rules = (f"one of every {rule.every} for {rule.within}" for rule in self.rules)
+        rules = (f"one per {rule.every} for {rule.within}" for rule in self.rules)
         return ", ".join([*([f"the last {self.last}"] if self.last else ()), *rules, *map(str, self.counts)])
 
 
@@ -60,19 +60,23 @@ class Tier:
     def __post_init__(self) -> None:
         if self.rpo.length < SHORTEST_RPO:
             raise ValueError(
-                f"an RPO of {self.rpo} is too short: the shortest is {SHORTEST_RPO // timedelta(minutes=1)}m"
+                f"an RPO of {self.rpo} is too short; the minimum is {SHORTEST_RPO // timedelta(minutes=1)}m"
             )
         if self.schedule is not None and self.schedule.longest_pause >= self.rpo.length:
             pause = Period.of(self.schedule.longest_pause)
-            raise ValueError(f"up to {pause} pass between two starts, so the schedule cannot meet an RPO of {self.rpo}")
+            raise ValueError(
+                f"the schedule cannot meet an RPO of {self.rpo} because its backups are up to {pause} apart"
+            )
         if self.every.length > self.rpo.length:
             raise ValueError(f"a backup every {self.every} cannot meet an RPO of {self.rpo}")
         if self.keep.length < self.every.length:
-            raise ValueError(f"backups are kept for {self.keep}, but the next backup is made only after {self.every}")
+            raise ValueError(
+                f"backups are kept for {self.keep}, which is shorter than the backup interval of {self.every}"
+            )
         if self.archive is not None and self.archive.length > self.keep.length:
             raise ValueError(
-                f"an archive of {self.archive} needs backups that are kept for {self.archive}, "
-                f"but they are kept for only {self.keep}"
+                f"a change archive of {self.archive} requires backups to be kept for {self.archive}, but they are "
+                f"kept for only {self.keep}"
             )
 
     def keeping_changes(self, period: Period) -> Tier:

@@ -50,7 +50,7 @@ def _deliver_with_timeout(receiver: Receiver, deliver: Callable[[], None]) -> No
     """The timeout of a socket is not enough: it begins again with each byte that a slow server sends."""
     (problem,) = ThreadedWorkers().work({"alert": deliver}, PATIENCE_SECONDS).values()
     if isinstance(problem, errors.CopyLate):
-        raise _unsent_error(receiver, f"it did not answer within {PATIENCE_SECONDS:g} seconds")
+        raise _unsent_error(receiver, f"the request timed out after {PATIENCE_SECONDS:g} seconds")
     if problem is not None:
         raise problem
 
@@ -85,11 +85,11 @@ def _run(command: list[str], text: str, message: Message, environment: Mapping[s
             check=False,
         )
     except subprocess.TimeoutExpired:  # its text has the arguments, which may contain a token
-        raise _unsent_error(receiver, f"it did not end within {PATIENCE_SECONDS:g} seconds") from None
+        raise _unsent_error(receiver, f"the command timed out after {PATIENCE_SECONDS:g} seconds") from None
     except OSError as problem:
         raise _unsent_error(receiver, problem.strerror or type(problem).__name__) from problem
     if done.returncode:
-        stderr = done.stderr.strip().splitlines() or [f"it ended with status {done.returncode}"]
+        stderr = done.stderr.strip().splitlines() or [f"the command exited with status {done.returncode}"]
         raise _unsent_error(receiver, stderr[-1])
 
 
@@ -134,16 +134,16 @@ def _send_smtp(receiver: Receiver, mail: EmailMessage, server: str, environment:
                 is_private = True
             if user and password:
                 if not is_private:
-                    raise _unsent_error(receiver, f"{host} does not offer TLS, so the password was not sent")
+                    raise _unsent_error(receiver, f"the password was not sent because {host} does not support TLS")
                 connection.login(user, password)
             connection.send_message(mail)
     except smtplib.SMTPRecipientsRefused as problem:
         replies = (f"{code} {reply.decode(errors='replace')}" for code, reply in problem.recipients.values())
         raise _unsent_error(
-            receiver, f"the mail server {server} rejected the address: {'; '.join(replies)}"
+            receiver, f"the SMTP server {server} rejected the address: {'; '.join(replies)}"
         ) from problem
     except (OSError, smtplib.SMTPException, ValueError) as problem:
-        raise _unsent_error(receiver, f"the mail server {server} did not accept the message: {problem}") from problem
+        raise _unsent_error(receiver, f"the SMTP server {server} rejected the message: {problem}") from problem
 
 
 def _connect(host: str, port: int) -> smtplib.SMTP:
@@ -153,7 +153,7 @@ def _connect(host: str, port: int) -> smtplib.SMTP:
 
 
 def _unsent_error(receiver: Receiver, why: str) -> errors.BackstayError:
-    return errors.AlertUnsent("the alert was not sent", where=str(receiver), why=_masked(why, receiver))
+    return errors.AlertUnsent("the alert could not be sent", where=str(receiver), why=_masked(why, receiver))
 
 
 def _masked(text: str, receiver: Receiver) -> str:

@@ -20,7 +20,7 @@ from urllib.parse import unquote, urlsplit
 
 VARIABLE = "BACKSTAY_ALERT"
 """This variable replaces the setting."""
-NO_ALERT = "nobody is told if backups fail; set `alert` in backstay.toml"
+NO_ALERT = "alerting is not configured; set `alert` in backstay.toml"
 _ADDRESS = r"[^@\s/?:,<>]+@[^@\s/?:,<>]+"
 _MAIL = re.compile(rf"(?:mailto:)?(?P<address>{_ADDRESS}(?:\s*,\s*{_ADDRESS})*)(?:\?(?P<options>.*))?")
 _SERVER = re.compile(r"[^\s:/]+(?::[0-9]{1,5})?")
@@ -74,23 +74,28 @@ def read_receiver(text: str) -> Receiver:
     if hook := _HOOK.fullmatch(text):
         parts = urlsplit(hook["address"])
         if not parts.hostname or parts.username is not None:
-            raise ValueError("a web hook must be like https://hooks.example.org/PATH, without a user name")
+            raise ValueError(
+                "a webhook URL must have the form https://hooks.example.org/PATH and must not contain a user name"
+            )
         if _HEARTBEATS.search(text):
             raise ValueError(
-                "this address expects a message after each good backup, but an alert is sent after a failure"
+                "this is a heartbeat URL, which expects a request after each successful backup, but alerts are sent "
+                "on failure"
             )
         return Receiver(hook=hook["address"], service=_service(hook["service"], hook["address"]))
     if text.startswith("/"):
         return Receiver(command=tuple(shlex.split(text)))
     found = _MAIL.fullmatch(text)
     if found is None:
-        raise ValueError("the value is neither a mail address, nor https://..., nor the absolute path of a program")
+        raise ValueError("the value must be an email address, an https:// URL or the absolute path of an executable")
     # A form would read `+` as a blank, but a mail address may contain it.
     pairs = (option.partition("=") for option in (found["options"] or "").split("&") if option)
     options = {name: unquote(value) for name, _, value in pairs}
     patterns = {"smtp": _SERVER.pattern, "from": _ADDRESS}
     if not all(name in patterns and re.fullmatch(patterns[name], value) for name, value in options.items()):
-        raise ValueError("only `?smtp=HOST:PORT&from=ADDRESS`, or one of the two, can follow a mail address")
+        raise ValueError(
+            "an email address supports only the parameters `?smtp=HOST:PORT&from=ADDRESS`, both of which are optional"
+        )
     return Receiver(mail=found["address"], server=options.get("smtp", ""), sender=options.get("from", ""))
 
 
@@ -109,30 +114,31 @@ def _service(named: str | None, address: str) -> Service:
         return next((service for service, pattern in _ADDRESSES.items() if pattern.search(address)), Service.CHAT)
     known = [service.value for service in Service]
     if named not in known:
-        raise ValueError(f"the word before `+` must be one of {', '.join(known)}")
+        raise ValueError(f"the prefix before `+` must be one of {', '.join(known)}")
     return Service(named)
 
 
-_WHOLE_PATH = "write the whole path of the program, such as /usr/local/bin/page-somebody"
+_WHOLE_PATH = "specify the absolute path of the executable, such as /usr/local/bin/page-oncall"
 
 
 def meant_receiver(text: str) -> str:
     """What to write instead of a setting that `read_receiver` has refused."""
     text = text.strip()
     if _HEARTBEATS.search(text):
-        return "let a timer call this address as long as `backstay status` ends with 0, and write a mail address here"
-    if "$" in text:
-        return f"put the address into the variable {VARIABLE}, and remove `alert`"
-    if text.startswith(("smtp:", "smtps:")) or "?" in text:
         return (
-            'write "ops@example.org?smtp=mail.example.org:587", and set BACKSTAY_SMTP_USER and BACKSTAY_SMTP_PASSWORD'
+            "use an email address here, and call the heartbeat URL from a timer whenever `backstay status` exits "
+            "with status 0"
         )
+    if "$" in text:
+        return f"set the address in the environment variable {VARIABLE} and remove `alert`"
+    if text.startswith(("smtp:", "smtps:")) or "?" in text:
+        return 'use "ops@example.org?smtp=mail.example.org:587" and set BACKSTAY_SMTP_USER and BACKSTAY_SMTP_PASSWORD'
     if re.match(r"[\w./~-]+\s", text) and "<" not in text:
         return _WHOLE_PATH
     if "://" in text:
-        return "write the https:// address that the chat shows for its web hook"
+        return "use the https:// webhook URL provided by your chat service"
     if re.match(r"[\w-]+(?:\.[\w-]+)+/", text):
-        return "write https:// before the address"
+        return "prefix the address with https://"
     if "@" not in text and re.search(r"[\s/.]", text):
         return _WHOLE_PATH
-    return 'write an address such as "ops@example.org"'
+    return 'specify an email address such as "ops@example.org"'

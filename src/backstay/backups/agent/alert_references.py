@@ -53,7 +53,7 @@ def read_reference(file: Path) -> str | Unresolved:
     except OSError as problem:
         return Unresolved(file, problem.strerror or str(problem), is_denied=isinstance(problem, PermissionError))
     except UnicodeDecodeError:
-        return Unresolved(file, "the file is not UTF-8 text")
+        return Unresolved(file, "the file is not valid UTF-8")
     except ValueError as problem:
         return Unresolved(file, str(problem))
     return text

@@ -54,61 +54,64 @@ class Topic:
 
 BACKUPS = Topic(
     name="BackstayBackupFailed",
-    failing="Backups of {} fail",
-    ok="Backups of {} work again",
+    failing="Backups of {} are failing",
+    ok="Backups of {} are succeeding again",
     left_to_others=REMIND_AFTER,
-    ok_text="The last run on {} saved and verified everything that was due.\n",
+    ok_text="Resolved on {}: the last run completed and verified all scheduled backups.\n",
 )
 CHECKS = Topic(
     name="BackstayCheckFailed",
-    failing="Backups of {} fail their checks",
-    ok="Backups of {} pass their checks again",
+    failing="Backup verification failed for {}",
+    ok="Backup verification for {} is passing again",
     left_to_others=REMIND_AFTER,
-    ok_text="On {}, the last verification and the last drill have passed.\n",
+    ok_text="Resolved on {}: the last verification and restore test passed.\n",
 )
 MAINTENANCE = replace(CHECKS, name="BackstayMaintenanceFailed")
 RETENTION = Topic(
     name="BackstayRetentionFailed",
-    failing="Old backups of {} are not deleted as planned",
-    ok="Old backups of {} are deleted as planned again",
-    ok_text="On {}, the retention rules were applied without a problem.\n",
+    failing="Backup retention is failing for {}",
+    ok="Backup retention for {} is working again",
+    ok_text="Resolved on {}: the retention policy was applied successfully.\n",
 )
 PROMISES = Topic(
     name="BackstayPromiseBroken",
-    failing="Backups of {} are made, but not as backstay.toml promises",
-    ok="Backups of {} are as promised again",
+    failing="Backups of {} do not meet the requirements in backstay.toml",
+    ok="Backups of {} meet the configured requirements again",
     left_to_others=REMIND_AFTER,
-    ok_text="On {}, the last backup has its locks, its recipients and all its files.\n",
+    ok_text="Resolved on {}: the last backup has all required object locks, recipients and files.\n",
 )
 HOSTS = Topic(
     name="BackstayHostMissing",
-    failing="A host that backs up {} has fallen silent",
-    ok="No host that backs up {} is silent any more",
-    ok_text="On {}, no other host is missed.\n",
+    failing="A backup host for {} has stopped reporting",
+    ok="All backup hosts for {} are reporting",
+    ok_text="Resolved on {}: no backup hosts are missing.\n",
     left_to_others=timedelta.max,
 )
 BREAKS = Topic(
     name="BackstayHistoryBreak",
-    failing="The cluster {} has lost data",
-    ok="No backup of {} waits for your decision any more",
-    ok_text="On {}, the data is back, or somebody has accepted its loss.\n",
+    failing="Data loss detected in cluster {}",
+    ok="The data loss alert for {} is resolved",
+    ok_text="Resolved on {}: the data was restored, or the loss was acknowledged.\n",
 )
-_KEYS_GONE = replace(BREAKS, failing="Much was deleted in {}", left_to_others=timedelta.max)
+_KEYS_GONE = replace(BREAKS, failing="Mass deletion detected in cluster {}", left_to_others=timedelta.max)
 """Takes the place of `BREAKS` while there is only a suspicion."""
 ARCHIVE = Topic(
     name="BackstayArchiveFailed",
-    failing="The archive of {} fails",
-    ok="The archive of {} works again",
-    ok_text="On {}, the archive stores every change again.\n",
+    failing="Continuous archiving for {} is failing",
+    ok="Continuous archiving for {} has resumed",
+    ok_text="Resolved on {}: all etcd changes are being archived again.\n",
 )
 STALLED_ARCHIVE = replace(
-    ARCHIVE, name="BackstayArchiveStalled", failing="The archive of {} has stopped", patience=timedelta(minutes=10)
+    ARCHIVE,
+    name="BackstayArchiveStalled",
+    failing="Continuous archiving for {} has stalled",
+    patience=timedelta(minutes=10),
 )
 _UNSAVED_CHANGES = replace(
     STALLED_ARCHIVE,
-    failing="The changes of {} are not saved",
-    ok="The changes of {} are saved again",
-    ok_text="On {}, a repository has etcd's changes again.\n",
+    failing="etcd changes in {} are not being archived",
+    ok="etcd changes in {} are being archived again",
+    ok_text="Resolved on {}: etcd changes are being archived to at least one repository again.\n",
     patience=timedelta(0),
     left_to_others=REMIND_AFTER,
 )
@@ -116,25 +119,25 @@ _UNSAVED_CHANGES = replace(
 VERDICT = Topic(
     name="BackstayNeedsAttention",
     failing="Backups of {} need attention",
-    ok="The trouble with the backups of {} is over",
+    ok="The backup problem for {} is resolved",
     left_to_others=REMIND_AFTER,
-    ok_text="On {}, the repositories no longer show the trouble of the last message.\n",
+    ok_text="Resolved on {}: the previously reported problem is no longer detected in any repository.\n",
 )
 DEFRAGMENTATION = Topic(
     name="BackstayDefragmentationFailed",
-    failing="The scheduled defragmentation of {} did not complete",
-    ok="The defragmentation of {} has succeeded",
-    ok_text="Resolved on {}: the last defragmentation has succeeded.\n",
+    failing="Scheduled defragmentation of {} did not complete",
+    ok="Defragmentation of {} succeeded",
+    ok_text="Resolved on {}: the last defragmentation succeeded.\n",
     left_to_others=REMIND_AFTER,
 )
 ETCD = Topic(
     name="BackstayEtcdAtRisk",
-    failing="The cluster {} needs attention",
-    ok="The trouble with the cluster {} is over",
-    ok_text="On {}, backstay no longer reports a trouble of etcd.\n",
+    failing="etcd health check failed for cluster {}",
+    ok="The etcd problem in cluster {} is resolved",
+    ok_text="Resolved on {}: backstay no longer detects any etcd problems.\n",
 )
 """Not among the `TOPICS`, which are about backups."""
-_SWITCHED_OFF = "An alert about {} was switched off"
+_SWITCHED_OFF = "An alert for {} was cleared by a configuration change"
 # Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
 _FILES = {
     BACKUPS: "agent",
@@ -179,10 +182,10 @@ def due_message(
     is_known = set(trouble.codes) == set(last.codes)
     if is_known and last.time is not None and timedelta(0) <= now - last.time < remind_after:
         return None
-    look = f"The state of all repositories: {suggest(OWN, 'backstay status --cluster {}', cluster)}"
+    look = f"To check all repositories, run: {suggest(OWN, 'backstay status --cluster {}', cluster)}"
     if topic is ETCD:
-        look = f"For a diagnosis, on a host of etcd: {suggest(OWN, 'sudo backstay doctor')}"
-    where = f"Still on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
+        look = f"To diagnose the problem, run this on an etcd host: {suggest(OWN, 'sudo backstay doctor')}"
+    where = f"Still unresolved on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
     texts = {problem.event or problem: str(problem) for problem in trouble.problems}
     text = "\n".join([where, *texts.values(), "", look, ""])
     return Message(cluster=cluster, state="failing", subject=topic.failing.format(cluster), text=text, name=topic.name)
@@ -194,7 +197,7 @@ def _last_message(cluster: str, trouble: Trouble, topic: Topic) -> Message:
     text = topic.ok_text.format(socket.gethostname())
     if trouble.is_switched_off:
         subject = _SWITCHED_OFF
-        text = f"On {socket.gethostname()}, backstay no longer reports it, because backstay.toml has changed.\n"
+        text = f"backstay no longer reports this problem on {socket.gethostname()} because backstay.toml has changed.\n"
     text += "".join(f"{remark}\n" for remark in trouble.remarks)
     return Message(cluster=cluster, state="ok", subject=subject.format(cluster), text=text, name=topic.name)
 
@@ -309,11 +312,11 @@ class Alarm:
             alerted = allowed
             message = None if alerted is None else due_message(self._cluster, alerted, state, now, topic, remind_after)
         if alerted is None or message is None:
-            _log.info("a silence defers the alert %s", topic.name)
+            _log.info("alert %s is deferred by an active silence", topic.name)
             return False
         others = (file for file in _alert_files(ClusterDirectory(self._file.parent)) if file != self._file)
         is_last = is_alone and not any(read_alert(file).codes for file in others)
-        _log.info("sending the alert %r to %s", message.subject, self._receiver)
+        _log.info("sending alert %r to %s", message.subject, self._receiver)
         send(self._receiver, replace(message, is_last=is_last), environment)
         self._store(replace(state, codes=alerted.codes, time=now))
         return True
@@ -344,7 +347,7 @@ def _topic_for(state: LastAlert, topic: Topic) -> Topic:
     if topic is STALLED_ARCHIVE and CHANGES_UNSAVED.code in (trouble.codes or state.codes):
         return _UNSAVED_CHANGES
     if topic in (CHECKS, MAINTENANCE) and {problem.code for problem in trouble.problems} <= NO_DRILL_CODES:
-        return replace(topic, failing="Backups of {} could not be tested")
+        return replace(topic, failing="The restore test for {} could not be run")
     return topic
 
 
@@ -394,4 +397,4 @@ def _earlier_problems(stored: Mapping[str, Any]) -> Iterator[Problem]:
     else:
         for key in stored.get("present", stored["codes"]):
             copy, _, code = key.rpartition(" ")
-            yield Problem(copy=copy, code=code, evidence=f"an earlier run has reported `{code}`")
+            yield Problem(copy=copy, code=code, evidence=f"an earlier run reported `{code}`")

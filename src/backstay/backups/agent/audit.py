@@ -17,7 +17,7 @@ KEY_CHANGE = "key-change"
 RECIPIENT = "recipient"
 HOST = "host"
 UNENCRYPTED = "unencrypted"
-COVERAGE = "Operator actions are recorded only if they were run on an admitted host."
+COVERAGE = "Operator actions are recorded only if they were performed on an authorised host."
 
 
 class Reader(NamedTuple):
@@ -118,7 +118,9 @@ def _change_text(before: Trust, after: Trust) -> str:
         if was_admitted != (writer.revoked is None):
             changes.append(f"host {writer.label} was {'revoked' if was_admitted else 'admitted'}")
         elif earlier is not None and earlier.maintains != writer.maintains:
-            changes.append(f"host {writer.label} may {'now' if writer.maintains else 'no longer'} delete backups")
+            changes.append(
+                f"host {writer.label} is {'now' if writer.maintains else 'no longer'} allowed to delete backups"
+            )
     if after.format != before.format:
         changes.append(f"the repository was upgraded to format {after.format}")
     return "; ".join(changes) or "the hosts' encryption keys were rotated"

@@ -83,7 +83,7 @@ def auth_findings(cluster: str, change: AuthChange | None, now: datetime) -> lis
     if change is None:
         return []
     noticed = moment_text(change.noticed, now)
-    return [AUTH_UNSAVED.at(cluster, f"a change to etcd's users or roles (noticed {noticed} UTC) is not saved yet")]
+    return [AUTH_UNSAVED.at(cluster, f"a change to etcd users or roles (detected {noticed} UTC) is not backed up yet")]
 
 
 def read_auth_memory(state: Path, cluster: str) -> AuthMemory | None:

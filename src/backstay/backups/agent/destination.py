@@ -146,7 +146,9 @@ def with_vanished_finding(check: CheckResult, before: int | None) -> CheckResult
         or before - check.points - check.marked_since <= max(LARGEST_LOSS * before, 1)
     ):
         return check
-    found = POINTS_VANISHED.at("points", f"backups at the last run: {before}; backups now: {check.points}")
+    found = POINTS_VANISHED.at(
+        "points", f"the number of backups dropped from {before} to {check.points} since the last run"
+    )
     return replace(check, findings=(*check.findings, found))
 
 

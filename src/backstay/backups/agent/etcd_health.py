@@ -46,7 +46,7 @@ class EtcdHealth:
         age = max(now - self.checked, timedelta())
         if self.seen:
             return f"{counted(len(self.seen), 'problem')}, checked {age_text(age)} ago"
-        return f"{'no problem' if age <= _BELIEVED_FOR else 'unknown'}, checked {age_text(age)} ago"
+        return f"{'healthy' if age <= _BELIEVED_FOR else 'unknown'}, checked {age_text(age)} ago"
 
 
 def recorded_outage(entries: Sequence[Entry], now: datetime) -> EtcdHealth | None:
@@ -54,5 +54,5 @@ def recorded_outage(entries: Sequence[Entry], now: datetime) -> EtcdHealth | Non
     last = next((entry for entry in reversed(entries) if entry.kind is Kind.VERDICT), None)
     if last is None or not last.outage:
         return None
-    evidence = f"{last.host} has found no member of etcd serving at {moment_text(last.time, now)} UTC"
+    evidence = f"{last.host} found no healthy etcd member at {moment_text(last.time, now)} UTC"
     return EtcdHealth(checked=last.time, problems=(Problem(code=UNREACHABLE, evidence=evidence),))

@@ -180,7 +180,7 @@ class ExtraBackups:
             after = max([midnight, *(backup.time for backup in found[copy.name])])
             claim = partial(claim_extra_backup, after=after, now=now, patience=_PATIENCE)
             if host := self._ask_repository(copy, claim):
-                _log.info("%s makes the extra backup", host)
+                _log.info("%s is taking the extra backup", host)
                 return True
         return False
 
@@ -247,7 +247,7 @@ class ExtraBackups:
         """None if it does not answer in time."""
         answer = self.workers.work({copy.name: partial(ask, copy)}, self.promised.reach.total_seconds())[copy.name]
         if isinstance(answer, errors.BackstayError):
-            _log.info("%s has not answered: %s", copy.name, describe_failure(answer))
+            _log.info("%s did not respond: %s", copy.name, describe_failure(answer))
             return None
         return answer
 

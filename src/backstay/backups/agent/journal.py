@@ -234,7 +234,7 @@ class RunJournal:
             descriptor = self._lock(self._paths.service_lock(own, is_maintainer=is_maintainer), waits=False)
         except errors.BackstayError as problem:
             problem.next_step = advice(
-                "leave the other command running; in cron or a timer, write `backstay run --once`"
+                "leave the other process running; from cron or a timer, use `backstay run --once`"
             )
             raise
         try:
@@ -392,7 +392,7 @@ def decode(data: bytes) -> RunMemory:
     """
     value = json.loads(data)
     if value["format"] != _FORMAT:
-        raise ValueError("another release of backstay wrote the file")
+        raise ValueError("the file was written by a different version of backstay")
     return RunMemory(
         copies={name: _copy(copy) for name, copy in value["copies"].items()},
         maintained=_time(value["maintained"]),
@@ -441,5 +441,5 @@ def _time(value: object) -> datetime | None:
         return None
     time = datetime.fromisoformat(str(value))
     if time.tzinfo is None:
-        raise ValueError("a time has no time zone")
+        raise ValueError("a timestamp is missing its time zone")
     return time.astimezone(UTC)

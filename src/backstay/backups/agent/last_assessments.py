@@ -37,7 +37,10 @@ def divergence_findings(
         if state.newest is None or state.newest.timestamp() <= differences[report.member]:
             senders.add(report.member)
     return [
-        BACKUP_DIVERGED.at(cluster, f"the last backup came from member {member}, whose data differed from the others")
+        BACKUP_DIVERGED.at(
+            cluster,
+            f"the last backup was taken from member {member}, whose data was inconsistent with the other members",
+        )
         for member in sorted(senders)
     ]
 

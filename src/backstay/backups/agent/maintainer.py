@@ -87,7 +87,7 @@ def maintain(
             with copy.open_for_maintenance() as opened:
                 outcome = _maintain_copy(copy.name, opened, promised, memory.of(copy.name), now)
         except Exception as defect:
-            _log.info("the maintenance of %s failed: %s", copy.name, describe_failure(defect))
+            _log.info("maintenance of %s failed: %s", copy.name, describe_failure(defect))
             problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
             outcome = MaintenanceOutcome(copy.name, failure=problem)
         outcomes.append(outcome)

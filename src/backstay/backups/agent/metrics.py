@@ -54,97 +54,110 @@ _CLUSTER = ("cluster",)
 _COPY = ("cluster", "copy")
 
 RPO_PROMISED = Metric(
-    "backstay_promised_rpo_seconds", "The RPO of the tier: you may lose at most this many seconds of changes.", _CLUSTER
+    "backstay_promised_rpo_seconds", "Configured RPO (maximum acceptable data loss), in seconds.", _CLUSTER
 )
 RTO_PROMISED = Metric(
-    "backstay_promised_rto_seconds", "The RTO of the tier: a restore may take at most this time.", _CLUSTER
+    "backstay_promised_rto_seconds", "Configured RTO (maximum acceptable restore duration), in seconds.", _CLUSTER
 )
 INTERVAL = Metric(
     "backstay_run_interval_seconds",
-    "The time between two backups while nothing fails. With a schedule, it is the shortest such time.",
+    "Interval between scheduled backups, in seconds. For a cron schedule, this is the shortest interval.",
     _CLUSTER,
 )
 LAST_RUN = Metric(
-    "backstay_last_run_timestamp_seconds", "When `run` last started, whether it succeeded or not.", ("cluster", "role")
+    "backstay_last_run_timestamp_seconds",
+    "Start time of the last `backstay run`, whether or not it succeeded.",
+    ("cluster", "role"),
 )
 REPORT_DEADLINE = Metric(
     "backstay_report_deadline_timestamp_seconds",
-    "The time by which `run` must publish its metrics again. Each run sets it when it starts and when it ends.",
+    "Deadline by which `backstay run` must next publish its metrics. Updated at the start and end of each run.",
     ("cluster", "role"),
 )
-NEXT_RUN = Metric("backstay_next_run_timestamp_seconds", "When the next backup is due.", _CLUSTER)
-SOURCE_UP = Metric("backstay_source_up", "1 if the last attempt to read the cluster succeeded, else 0.", _CLUSTER)
+NEXT_RUN = Metric("backstay_next_run_timestamp_seconds", "Time at which the next backup is due.", _CLUSTER)
+SOURCE_UP = Metric(
+    "backstay_source_up", "Whether the last attempt to read from etcd succeeded (1) or failed (0).", _CLUSTER
+)
 LAST_SUCCESS = Metric(
     "backstay_last_success_timestamp_seconds",
-    "The time of the newest backup of a repository.",
+    "Time of the latest successful backup in the repository.",
     _COPY,
 )
 COPY_UP = Metric(
-    "backstay_copy_up", "1 if the last attempt to store a backup in a repository succeeded, else 0.", _COPY
+    "backstay_copy_up",
+    "Whether the last attempt to store a backup in the repository succeeded (1) or failed (0).",
+    _COPY,
 )
 COPY_FAILURES = Metric(
-    "backstay_copy_failures", "How many runs have failed for a repository since its last successful backup.", _COPY
+    "backstay_copy_failures", "Number of failed runs since the last successful backup to the repository.", _COPY
 )
 COPIES_MISSING = Metric(
     "backstay_copies_missing",
-    "The number of unmet requirements of the 3-2-1 rule. Only repositories that are up to date count.",
+    "Number of unmet requirements of the 3-2-1 backup rule, counting only repositories that are up to date.",
     _CLUSTER,
 )
 LAST_VERIFIED = Metric(
     "backstay_last_verified_timestamp_seconds",
-    "When a backup of a repository was last verified to this level.",
+    "Time at which a backup in the repository last passed the given verification level.",
     ("cluster", "copy", "level"),
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Shows whether old backups are still being verified. For example, a value of 1 March means that every backup in the copy "
-    "was created or verified on 1 March or later.",
+    "Oldest verification time in the repository. Every backup has been created or verified since this time.",
     _COPY,
 )
 RTO_MEASURED = Metric(
-    "backstay_measured_rto_seconds", "How long the last successful drill from a repository took.", _COPY
+    "backstay_measured_rto_seconds",
+    "Duration of the last successful restore test from the repository, in seconds.",
+    _COPY,
 )
-POINTS = Metric("backstay_points", "How many backups a repository has.", _COPY)
+POINTS = Metric("backstay_points", "Number of backups in the repository.", _COPY)
 DISPUTED = Metric(
     "backstay_points_disputed",
-    "How many backups in a repository somebody has tried to delete, although the tier says to keep them.",
+    "Number of backups in the repository that were marked for deletion in violation of the retention policy.",
     _COPY,
 )
 MAINTAINED = Metric(
     "backstay_maintenance_last_success_timestamp_seconds",
-    "When this host last finished testing and deleting backups without an error.",
+    "Time at which this host last completed maintenance (restore tests and pruning) successfully.",
     _CLUSTER,
 )
 ARCHIVED = Metric(
-    "backstay_archive_timestamp_seconds", "The archive of a repository has every change up to this time.", _COPY
+    "backstay_archive_timestamp_seconds",
+    "Time up to which all etcd changes have been archived in the repository.",
+    _COPY,
 )
 ARCHIVE_WAITING = Metric(
-    "backstay_archive_waiting_bytes", "Bytes that the archive could not send to a repository yet.", _COPY
+    "backstay_archive_waiting_bytes",
+    "Size of the archived changes that are waiting to be uploaded to the repository, in bytes.",
+    _COPY,
 )
 ARCHIVE_HOLES = Metric(
     "backstay_archive_holes",
-    "How often the archive of a repository has missed changes, and had to begin again with a new backup.",
+    "Number of times that continuous archiving to the repository missed changes and had to restart from a new backup.",
     _COPY,
 )
 TROUBLE = Metric(
     "backstay_trouble",
-    "1 for each trouble that `backstay status` shows. `code` names the finding; the error behind it, if any, has a series too.",
+    "Set to 1 for each problem that `backstay status` reports, identified by the `code` label. The underlying error, "
+    "if any, is exported as a separate series.",
     ("cluster", "copy", "code"),
 )
 ETCD_CHECKED = Metric(
-    "backstay_etcd_checked_timestamp_seconds", "When `run` last looked at the health of etcd.", _CLUSTER
+    "backstay_etcd_checked_timestamp_seconds", "Time of the last etcd health check by `backstay run`.", _CLUSTER
 )
 ETCD_TROUBLE = Metric(
-    "backstay_etcd_trouble", "1 for each trouble of etcd itself, such as a disk that fills.", ("cluster", "code")
+    "backstay_etcd_trouble", "Set to 1 for each etcd health problem, such as low disk space.", ("cluster", "code")
 )
 SILENCE_END = Metric(
     "backstay_silence_end_timestamp_seconds",
-    "When the last silence of `backstay silence` ends, or has ended.",
+    "Expiry time of the most recent silence created with `backstay silence`.",
     _CLUSTER,
 )
 SILENCE_SET = Metric(
     "backstay_silence_set_timestamp_seconds",
-    "When that end was set. If the hosts of a cluster report different ends, the one that was set last applies.",
+    "Time at which the silence was last updated. If hosts report different expiry times, the most recently updated "
+    "one applies.",
     _CLUSTER,
 )
 

@@ -52,7 +52,7 @@ def write_textfile(disk: Disk, path: Path, text: str) -> None:
         disk.sync_directory(path.parent)
     except OSError as problem:
         raise errors.MetricsUnsent(
-            "the file with the metrics could not be written", where=str(path), why=problem.strerror or str(problem)
+            "the metrics file could not be written", where=str(path), why=problem.strerror or str(problem)
         ) from problem
 
 
@@ -76,12 +76,12 @@ def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace:
         host = parts.hostname or ""
         port = parts.port
     except ValueError as problem:
-        raise errors.MetricsUnsent("the address of the Pushgateway is invalid", why=str(problem)) from problem
+        raise errors.MetricsUnsent("the Pushgateway URL is invalid", why=str(problem)) from problem
     if parts.scheme not in ("http", "https") or not host:
         raise errors.MetricsUnsent(
-            "the address of the Pushgateway is invalid",
+            "the Pushgateway URL is invalid",
             where=host,
-            why="the address must look like http://pushgateway:9091",
+            why="the URL must have the form http://pushgateway:9091",
         )
     path = "".join(
         [
@@ -105,4 +105,6 @@ def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace:
         ) from problem
     if not 200 <= response.status < 300:
         reply = response.body.decode("utf-8", "replace").strip()
-        raise errors.MetricsUnsent("the Pushgateway refused the metrics", where=where, why=f"{response.status} {reply}")
+        raise errors.MetricsUnsent(
+            "the Pushgateway rejected the metrics", where=where, why=f"{response.status} {reply}"
+        )

@@ -113,7 +113,7 @@ class OpenPlainCopy:
         with source.open() as store:
             companions, assessment, assessed = assess(source, store, copy.settings)
         if assessment.is_stale and (same := self._stale_file_at(source.saved.revision)):
-            return Stored(same, 0, note="its member has no newer data", findings=assessed.findings)
+            return Stored(same, 0, note="the etcd member has no newer data", findings=assessed.findings)
         parcel = pack(
             source.saved,
             sealed,

@@ -15,7 +15,7 @@ from backstay.history.last_backups import LastBackup
 from backstay.policy.plain_retention import Whose
 
 INTACT = "intact"
-ENGINE = "backstay, by the SHA-256 in its .json"
+ENGINE = "backstay, using the SHA-256 checksum in the .json metadata"
 
 
 def plain_state(

@@ -216,7 +216,7 @@ def with_recorded_troubles(status: ClusterStatus, checked: Entry) -> ClusterStat
             severity=max(kinds[trouble.code].severity, Severity.WARNING) if trouble.code in kinds else Severity.WARNING,
             subject=trouble.repository or status.cluster,
             evidence=f"{checked.host} reported `{trouble.code}` at {checked.time:%Y-%m-%d %H:%M} UTC",
-            remedy=advice("run `backstay status`, which reads the backups, and shows the details"),
+            remedy=advice("run `backstay status` to read the backups and show the details"),
         )
         for trouble in checked.troubles
         if trouble.code not in present

@@ -35,17 +35,21 @@ _OF_RETENTION = frozenset(
 _OF_DRILLS = frozenset((DRILL_OVERDUE.code, RTO_UNMEASURED.code))
 _NOUNS = {
     EventKind.GAP: ("gap", "gaps"),
-    EventKind.BREAK: ("loss of data", "losses of data"),
+    EventKind.BREAK: ("data loss incident", "data loss incidents"),
     EventKind.RECOVERY: ("recovery", "recoveries"),
     EventKind.FAILED_DRILL: ("failed drill", "failed drills"),
     EventKind.SLOW_DRILL: ("slow drill", "slow drills"),
     EventKind.WRITE_OFF: ("lost backup", "lost backups"),
     EventKind.FAILED_BACKUP: ("failed attempt", "failed attempts"),
-    EventKind.TROUBLE: ("other trouble", "other troubles"),
+    EventKind.TROUBLE: ("other problem", "other problems"),
 }
-_SUSPICIONS = ("large deletion", "large deletions")
+_SUSPICIONS = ("mass deletion", "mass deletions")
 _COUNTED = (EventKind.FAILED_DRILL, EventKind.SLOW_DRILL, EventKind.FAILED_BACKUP, EventKind.WRITE_OFF)
-_RECOVERIES = {OK: "was recovered", JOINED: "got a member back", ROLLED_BACK: "was put back as before a recovery"}
+_RECOVERIES = {
+    OK: "was recovered",
+    JOINED: "had a member rejoined",
+    ROLLED_BACK: "was rolled back to its pre-recovery state",
+}
 
 
 class Outcome(Enum):
@@ -78,13 +82,13 @@ def period_text(report: Report) -> str:
 def incidents_text(report: Report) -> str:
     """What went wrong in the period, such as `1 gap, 2 failed drills`, and how much of it is unknown."""
     if not report.entries and not report.incidents:
-        return "unknown, because there is no record"
+        return "unknown because no records exist"
     counts = Counter(dict.fromkeys((*_NOUNS.values(), _SUSPICIONS), 0))
     for event in report.incidents:
         kind = EventKind.GAP if event.kind is EventKind.REPOSITORY_GAP else event.kind
         counts[_SUSPICIONS if _is_suspicion(event) else _NOUNS[kind]] += event.count if kind in _COUNTED else 1
-    text = ", ".join(counted(count, *nouns) for nouns, count in counts.items() if count) or "no incident"
-    return f"{text}; unknown for {_length(report.unknown)}" if report.unknown else text
+    text = ", ".join(counted(count, *nouns) for nouns, count in counts.items() if count) or "no incidents"
+    return f"{text}; no data for {_length(report.unknown)}" if report.unknown else text
 
 
 def present_text(report: Report) -> str:
@@ -104,25 +108,25 @@ def caveats(report: Report) -> Iterator[str]:
     """What the report could not read, as sentences."""
     for copy in report.status.copies:
         if copy.failure is not None:
-            yield f"{copy.name} cannot be read, so its backups are not counted: {copy.failure}."
+            yield f"The backups in {copy.name} are not counted because it cannot be read: {copy.failure}."
     for name, lost in report.lost.items():
-        yield f"The record in {name} is incomplete: {counted(lost, 'file is', 'files are')} missing or damaged."
+        yield f"The audit record in {name} is incomplete: {counted(lost, 'file is', 'files are')} missing or corrupt."
     if unread := _unread(report):
         read = " and ".join(copy.name for copy in report.status.copies)
-        yield f"Copies were promised in {' and '.join(unread)}, but this report has read only {read}."
+        yield f"The policy requires backups in {' and '.join(unread)}, but this report covers only {read}."
     if (checked := report.checked) is not None:
         when = moment_text(checked.time, report.now)
-        yield f"The age of the backups was checked now, and everything else by {checked.host} on {when} UTC."
+        yield f"Backup age was checked just now; all other checks were run by {checked.host} on {when} UTC."
 
 
 def audit_limits(report: Report) -> Iterator[str]:
     """Yield what the lists of readers and actions do not cover, as sentences."""
     yield COVERAGE
     if any(reader.role == HOST for reader in report.readers):
-        yield "A host can decrypt only the recent backups that it has written."
+        yield "Each host can decrypt only its own recent backups."
     covered = {name for reader in report.readers for name in reader.repositories}
     if others := [copy.name for copy in report.status.copies if copy.name not in covered]:
-        yield f"The report does not show who could read the backups in {' and '.join(others)}."
+        yield f"This report does not show who had read access to the backups in {' and '.join(others)}."
 
 
 def action_text(action: Action) -> str:
@@ -161,40 +165,44 @@ def event_text(event: Event, report: Report) -> str:
     took = "" if event.seconds is None else span_text(timedelta(seconds=event.seconds))
     match event.kind:
         case EventKind.GAP | EventKind.REPOSITORY_GAP:
-            why = f"{counted(event.count, 'attempt')} failed: {reasons}" if event.count else "no attempt is recorded"
-            return f"no backup{where} for {length}{', so far' if event.end == report.until else ''}; {why}"
+            why = f"{counted(event.count, 'attempt')} failed: {reasons}" if event.count else "no attempts were recorded"
+            return f"no backup{where} for {length}{' (ongoing)' if event.end == report.until else ''}; {why}"
         case EventKind.UNKNOWN:
-            return f"unknown: no complete record of {length}"
+            return f"unknown: records are incomplete for {length}"
         case EventKind.FAILED_BACKUP:
-            return f"{counted(event.count, 'attempt')} to back up failed{where}: {reasons}"
+            return f"{counted(event.count, 'backup attempt')} failed{where}: {reasons}"
         case EventKind.FAILED_DRILL:
             return f"{counted(event.count, 'drill')} failed{where}: {reasons}"
         case EventKind.SLOW_DRILL:
-            return f"{counted(event.count, 'drill')}{where} took too long: up to {took}"
+            return f"{counted(event.count, 'drill')}{where} exceeded the RTO, taking up to {took}"
         case EventKind.BREAK if _is_suspicion(event):
-            return "many keys were deleted; the backup before that was held"
+            return "mass deletion of keys; a hold was placed on the preceding backup"
         case EventKind.BREAK:
-            return f"{', '.join(event.results)}; the backup before that was held"
+            return f"{', '.join(event.results)}; a hold was placed on the preceding backup"
         case EventKind.RECOVERY if event.results[0] in _RECOVERIES:
-            return f"the cluster {_RECOVERIES[event.results[0]]}{f', in {took}' if took else ''}{_loss_text(event, report)}"
+            return (
+                f"the cluster {_RECOVERIES[event.results[0]]}{f' in {took}' if took else ''}{_loss_text(event, report)}"
+            )
         case EventKind.RECOVERY:
             return f"a recovery failed: {reasons}"
         case EventKind.WRITE_OFF:
-            return f"{counted(event.count, 'backup was', 'backups were')} damaged beyond repair{where}, and written off"
+            return (
+                f"{counted(event.count, 'backup was', 'backups were')} irreparably corrupt{where} and recorded as lost"
+            )
         case EventKind.TROUBLE:
             phrase = trouble_phrase(event.results[0], " and ".join(event.repositories) or report.status.cluster)
             return phrase or (f"{where.lstrip()}: {reasons}" if where else reasons)
         case EventKind.NEW_PROMISE if event.promise is not None:
-            return "new promise: RPO {}, RTO {}, copies in {}, retention {}".format(*_promised(event.promise))
+            return "new policy: RPO {}, RTO {}, repositories {}, retention {}".format(*_promised(event.promise))
         case EventKind.NEW_PROMISE:
-            return "the promise ended: the cluster was retired or renamed"
+            return "the backup policy no longer applies because the cluster was retired or renamed"
 
 
 def _meaning(code: str) -> str:
     """The first sentence about an error or a finding, as a clause. The code itself, if a later release has recorded it."""
     kind = errors.catalogue().get(code) or catalogue().get(code)
     if kind is None:
-        return "the run was interrupted" if code == INTERRUPTED else f"the problem `{code}`"
+        return "the run was interrupted" if code == INTERRUPTED else f"problem `{code}`"
     sentence = kind.meaning.partition(". ")[0].rstrip(".")
     return sentence if sentence[1:2].isupper() else sentence[:1].lower() + sentence[1:]
 
@@ -206,8 +214,8 @@ def _is_suspicion(event: Event) -> bool:
 def _loss_text(recovery: Event, report: Report) -> str:
     if recovery.restored_time is None:
         return ""
-    what = "any later writes" if recovery.last_discarded is None else f"the writes of {_length(recovery.discarded)}"
-    return f"; it went back to {moment_text(recovery.restored_time, report.now)} UTC, and discarded {what}"
+    what = "any later writes" if recovery.last_discarded is None else f"{_length(recovery.discarded)} of writes"
+    return f"; it was restored to {moment_text(recovery.restored_time, report.now)} UTC, discarding {what}"
 
 
 def _has_lost_too_much(recovery: Event, report: Report) -> bool:
@@ -219,7 +227,9 @@ def _discarded_text(report: Report) -> str:
     worst = max(report.of_kind(EventKind.RECOVERY), key=lambda recovery: recovery.discarded, default=None)
     if worst is None or worst.discarded <= timedelta():
         return ""
-    return f"; a recovery discarded the writes of {'up to ' if worst.last_discarded is None else ''}{_length(worst.discarded)}"
+    return (
+        f"; a recovery discarded {'up to ' if worst.last_discarded is None else ''}{_length(worst.discarded)} of writes"
+    )
 
 
 def _unread(report: Report) -> list[str]:
@@ -245,7 +255,7 @@ def _outcome(report: Report, misses: Sequence[Event], evidence: object, *, is_pa
 def _rpo_text(report: Report, gaps: Sequence[Event]) -> str:
     if gaps:
         longest = _length(max(gap.end - gap.begin for gap in gaps))
-        return f"1 gap of {longest}" if len(gaps) == 1 else f"{len(gaps)} gaps, the longest of {longest}"
+        return f"1 gap of {longest}" if len(gaps) == 1 else f"{len(gaps)} gaps of up to {longest}"
     times = sorted({entry.time for entry in report.succeeded(Kind.BACKUP)})
     unknown = report.of_kind(EventKind.UNKNOWN)
     pauses = [
@@ -254,7 +264,7 @@ def _rpo_text(report: Report, gaps: Sequence[Event]) -> str:
         if not any(span.begin < after and before < span.end for span in unknown)
     ]
     if pauses:
-        return f"at most {_length(max(pauses))} between two backups"
+        return f"at most {_length(max(pauses))} between backups"
     return f"{counted(len(times), 'backup')} recorded"
 
 
@@ -262,11 +272,11 @@ def _rto_text(report: Report) -> str:
     passed = report.succeeded(Kind.DRILL)
     failed = sum(entry.kind is Kind.DRILL for entry in report.entries) - len(passed)
     if not passed:
-        return f"{counted(failed, 'drill')} failed" if failed else "no drill is recorded"
+        return f"{counted(failed, 'drill')} failed" if failed else "no drills recorded"
     slowest = timedelta(milliseconds=max(entry.milliseconds or 0 for entry in passed))
-    parts = [f"{counted(len(passed), 'drill')} passed in at most {span_text(slowest)}"]
+    parts = [f"{counted(len(passed), 'drill')} passed, taking at most {span_text(slowest)}"]
     if without_etcd := sum(entry.level != DRILLED for entry in passed):
-        parts.append(f"{without_etcd} of them started no etcd")
+        parts.append(f"{without_etcd} ran without starting etcd")
     return "; ".join((*parts, *([f"{failed} failed"] if failed else ())))
 
 
@@ -279,10 +289,10 @@ def _retention_text(report: Report) -> str:
     deletions = report.succeeded(Kind.DELETION)
     refused = any(DELETION_REFUSED.code in event.results for event in report.of_kind(EventKind.TROUBLE))
     if not deletions:
-        return "the storage refused to delete" if refused else "no deletion is recorded"
+        return "the storage rejected deletions" if refused else "no deletions recorded"
     youngest = min(entry.time - (entry.made or entry.time) for entry in deletions)
     counts = Counter(entry.repository for entry in deletions)
-    return f"deleted: {_by_repository(counts, counts)}; none before {span_text(youngest, units=1)}"
+    return f"deleted: {_by_repository(counts, counts)}; all at least {span_text(youngest, units=1)} old"
 
 
 def _by_repository(counts: Counter[str], names: Iterable[str]) -> str:

@@ -347,10 +347,10 @@ class OpenRepositoryCopy:
             return result
         # While new backups do not restore, an old one may be the last that does.
         if result.drilled is None and self._has_failed_drill(catalogue, now):
-            _log.info("nothing is deleted in %s, because the last drill has failed", self._copy.name)
+            _log.info("skipping deletions in %s because the last drill failed", self._copy.name)
             expired = read_catalogue(self._repository).expired
             marked = (manifest.id for manifest in expired if manifest.cluster == self._copy.cluster)
-            return replace(result, waiting=tuple((name, "until a drill has passed again") for name in marked))
+            return replace(result, waiting=tuple((name, "until the next successful drill") for name in marked))
         swept = outcome(lambda: self._sweep(catalogue, key, is_maintainer=False))
         if isinstance(swept, errors.BackstayError):
             return replace(result, delete_failure=swept)

@@ -86,8 +86,8 @@ def mark(
     )
     if plan.refused:
         waits = (
-            f"backups that were not marked: {len(plan.decision.drop) + len(plan.remove_history_of)}; safety checks: "
-            f"{', '.join(guard.value for guard in plan.refused)}"
+            f"{len(plan.decision.drop) + len(plan.remove_history_of)} backups were not marked for deletion; failed "
+            f"safety checks: {', '.join(guard.value for guard in plan.refused)}"
         )
         _log.info("%s", waits)
         return RetentionResult(findings=(RETENTION_WAITS.at(repository.store.location, waits),))
@@ -96,7 +96,7 @@ def mark(
     try:
         applied = apply(repository, plan, key, now=now)
     except _BUSY as problem:
-        _log.info("left to the next run: %s", problem)
+        _log.info("deferred to the next run: %s", problem)
         return RetentionResult()
     state.remember_marks(applied.manifests)
     _log.info("marked for deletion: %s", ", ".join(applied.points) or "nothing")
@@ -110,7 +110,7 @@ def recall(
     try:
         undelete(repository, catalogue, points, "the retention rules keep it now", key, now=clock.now(), clock=clock)
     except _BUSY as problem:
-        _log.info("left to the next run: %s", problem)
+        _log.info("deferred to the next run: %s", problem)
         return RetentionResult()
     return RetentionResult(len(points))
 
@@ -142,7 +142,7 @@ def merge(
         )
         state.remember_merges(merged.merges.rows)
     except _BUSY as problem:
-        _log.info("left to the next run: %s", problem)
+        _log.info("deferred to the next run: %s", problem)
         return RetentionResult()
     return RetentionResult(merged.replaced, findings=merged.merges.findings)
 
@@ -174,7 +174,7 @@ def sweep(
         )
         state.remember_merges(swept.merges.rows)
     except _BUSY as problem:
-        _log.info("left to the next run: %s", problem)
+        _log.info("deferred to the next run: %s", problem)
         return RetentionResult()
     return RetentionResult(
         count=swept.removed,

@@ -219,7 +219,7 @@ class Agent[Source]:
         for name, why in plan.due.items():
             _log.info("a backup is due in %s: %s", name, why.value)
         if not plan.due:
-            _log.info("no backup of %s is due before %s", self._promised.cluster, plan.next_start)
+            _log.info("the next backup of %s is not due until %s", self._promised.cluster, plan.next_start)
         memory = plan.memory
         for name in self._copies:
             memory = memory.with_copy(name, memory.of(name).until(plan.now))
@@ -308,7 +308,7 @@ class Agent[Source]:
         newest = {name: answer for name, answer in answers.items() if isinstance(answer, datetime)}
         for name, answer in newest.items():
             if self._is_from_other_host(memory.of(name), name, answer, plan.now):
-                _log.info("another host has made a backup in %s at %s", name, answer)
+                _log.info("another host stored a backup in %s at %s", name, answer)
                 memory = memory.with_copy(name, memory.of(name).with_point_of_other_host(answer))
         if memory is not plan.memory:
             following = self._decide(memory, plan.triggers, plan.now, plan.unreachable)
@@ -337,7 +337,7 @@ class Agent[Source]:
             host = self._turns.take([*shared.values()], plan.now, may_wait=may_wait)
         if not host:
             return plan
-        _log.info("it is the turn of %s", host)
+        _log.info("leaving this backup to %s", host)
         # That host also meets the failed copies first, and sends the one alert about them.
         own = {name: why for name, why in plan.due.items() if name not in shared and name not in failed}
         return replace(plan, due=own, turn_of=host)
@@ -407,7 +407,7 @@ class Agent[Source]:
                 try:
                     check = opened.check_and_mark(self._clock.now(), memory.checked)
                 except errors.BackstayError as problem:
-                    _log.info("the check of %s failed: %s", name, describe_failure(problem))
+                    _log.info("verification of %s failed: %s", name, describe_failure(problem))
                     return replace(outcome, check_failure=problem)
                 return replace(outcome, check=with_vanished_finding(check, memory.points))
 

@@ -56,7 +56,7 @@ def save_service_history(
     results = outcome(back_up) if behind else {}
     for copy in behind:
         if (problem := results if isinstance(results, errors.BackstayError) else results[copy.name]) is not None:
-            reasons[copy.name] = f"the archive service is not up to date, and an extra backup failed: {problem}"
+            reasons[copy.name] = f"the archiving service is behind and an extra backup failed: {problem}"
     return reasons
 
 

@@ -32,7 +32,9 @@ def stalled_archives(state: Path, cluster: str, copies: Sequence[RepositoryCopy]
             unchecked.append(copy.name)
         elif not _is_fresh(end, now):
             since = (
-                "no change was ever archived" if end is None else f"the last change is from {end:%Y-%m-%d %H:%M} UTC"
+                "no changes have been archived yet"
+                if end is None
+                else f"the last archived change is from {end:%Y-%m-%d %H:%M} UTC"
             )
             found.append(Problem.of_finding(ARCHIVE_BEHIND.at(copy.name, since), copy.name))
     return Trouble.of(found, unchecked)

@@ -393,9 +393,7 @@ def _unread_findings(copies: Sequence[CopyStatus], entries: Sequence[Entry]) -> 
 
 def _recorded_finding(verdict: Entry, subject: str, code: str) -> Finding:
     evidence = f"{verdict.host} reported `{code}` at {verdict.time:%Y-%m-%d %H:%M} UTC"
-    return TROUBLE_OPEN.at(
-        subject, evidence, remedy=advice("run `backstay status` on {}, which shows the details", verdict.host)
-    )
+    return TROUBLE_OPEN.at(subject, evidence, remedy=advice("run `backstay status` on {} for details", verdict.host))
 
 
 def _without_backup(cluster: str, copies: Sequence[CopyStatus]) -> list[Finding]:
@@ -431,7 +429,7 @@ def _copies_missing(status: ClusterStatus, promised: Promised) -> list[Finding]:
     if not status.missing or any(copy.state is None for copy in status.copies):  # an unread one may be up to date
         return []
     if len(status.copies) < ENOUGH_COPIES:  # backstay.toml promises no second one
-        return [_as_note_if(COPIES_MISSING.at(status.cluster, "there is only one repository"), is_advice=True)]
+        return [_as_note_if(COPIES_MISSING.at(status.cluster, "only one repository is configured"), is_advice=True)]
     is_safe = sum(_keeps_up(copy, promised, status.newest) for copy in status.copies) >= ENOUGH_COPIES
     evidence = f"missing: {'; '.join(status.missing)}" if is_safe else "fewer than two repositories are up to date"
     return [_as_note_if(COPIES_MISSING.at(status.cluster, evidence), is_advice=is_safe)]
@@ -484,12 +482,12 @@ def _attempt_findings(copies: Sequence[CopyStatus]) -> dict[Finding, Cause]:
 def _attempts_finding(copy: CopyStatus, attempts: FailedAttempts) -> Finding:
     kind = errors.catalogue().get(attempts.code)
     where = f" on {attempts.host}" if attempts.host else ""
-    evidence = f"the last backup failed{where} at {attempts.time:%Y-%m-%d %H:%M} UTC with the error {attempts.code}"
+    evidence = f"the last backup failed{where} at {attempts.time:%Y-%m-%d %H:%M} UTC with error {attempts.code}"
     if attempts.count > 1:
-        evidence = f"{evidence}; at least {attempts.count} attempts in a row have failed"
-    again = "run `backstay run --now --cluster NAME` to try again and see the details. {}"
+        evidence = f"{evidence}; at least {attempts.count} consecutive attempts have failed"
+    again = "run `backstay run --now --cluster NAME` to retry and see the details. {}"
     if kind is errors.EndpointUnreachable.kind:
-        again = "run `sudo backstay doctor` on etcd's host, and then `backstay run --now --cluster NAME`. {}"
+        again = "run `sudo backstay doctor` on an etcd host, then `backstay run --now --cluster NAME`. {}"
     remedy = _absence_remedy(copy) or ("" if kind is None else advice(again, kind.meaning))
     return ATTEMPT_FAILED.at(copy.name, evidence, remedy=remedy)
 
@@ -534,7 +532,7 @@ def _copy_findings(
         tampered = copy.failure.kind.exit_status in (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
         if tampered:
             return [COPY_TAMPERED.at(copy.name, str(copy.failure))]
-        return [COPY_UNREACHABLE.at(copy.name, f"not read: {copy.failure}", remedy=_absence_remedy(copy))]
+        return [COPY_UNREACHABLE.at(copy.name, f"could not be read: {copy.failure}", remedy=_absence_remedy(copy))]
     state = copy.state
     assert state is not None
     found = [*state.gaps, *(future_finding(copy.name, f"the backup {name}", time, now) for name, time in state.future)]
@@ -550,48 +548,51 @@ def _copy_findings(
         found.append(
             VERIFICATION_FAILED.at(
                 copy.name,
-                f"highest verification level that the backup {state.failed.point} passed: {state.failed.level}",
+                f"backup {state.failed.point} failed verification; the highest level it passed is {state.failed.level}",
             )
         )
     elif state.damaged:
-        evidence = f"backups with a damaged file: {len(state.damaged)}; the newest of them is {state.damaged[-1]}"
+        evidence = f"backups with corrupt files: {len(state.damaged)}; the most recent is {state.damaged[-1]}"
         found.append(VERIFICATION_FAILED.at(copy.name, evidence))
     if state.failed_drill is not None:
         drill = state.failed_drill
         found.append(
-            DRILL_FAILED.at(copy.name, f"the backup {drill.point} failed on {drill.time:%Y-%m-%d}, with {drill.engine}")
+            DRILL_FAILED.at(
+                copy.name, f"backup {drill.point} failed a drill with {drill.engine} on {drill.time:%Y-%m-%d}"
+            )
         )
     for point, sentence in state.left_behind:
-        remedy = "if etcd has lost nothing since then, let it expire with `backstay hold remove REPO {} --reason TEXT`"
+        remedy = (
+            "if etcd has not lost any data since then, allow the backup to expire with `backstay hold remove REPO {} "
+            "--reason TEXT`"
+        )
         found.append(BACKUP_LEFT_BEHIND.at(copy.name, sentence, remedy=advice(remedy, point)))
     if state.archive_gap:
         found.append(ARCHIVE_GAP.at(copy.name, state.archive_gap))
     is_of_timer = promised is not None and promised.changes_kept is not None
     if not is_of_timer and state.archived is not None and state.archived - now > ARCHIVE_PAUSE:
-        ahead = (
-            f"the newest archived second lies {span_text(state.archived - now)} in the future, so its age is unknown"
-        )
-        found.append(ARCHIVE_BEHIND.at(copy.name, ahead, remedy="correct the clock of the host that keeps the archive"))
+        ahead = f"the latest archived change is dated {span_text(state.archived - now)} in the future, so its age is unknown"
+        found.append(ARCHIVE_BEHIND.at(copy.name, ahead, remedy="correct the clock on the archiving host"))
     if promised is None or newest is None:
         return found
     if state.overdue:
-        evidence = f"expired backups that still exist: {state.overdue}"
+        evidence = f"expired backups awaiting deletion: {state.overdue}"
         found.append(DELETION_OVERDUE.at(copy.name, evidence, remedy=_remedy(promised)))
     if not _keeps_up(copy, promised, newest):
         since = (
-            "there is no backup"
+            "it does not contain any backups"
             if state.newest is None
-            else f"the newest backup is {span_text(newest - state.newest)} older than in another repository"
+            else f"the latest backup is {span_text(newest - state.newest)} behind another repository"
         )
         found.append(COPY_BEHIND.at(copy.name, since))
     if promised.has_archive and copy.form == _REPOSITORY:
         if copy.archive_problem:
             found.append(ARCHIVE_FAILING.at(copy.name, copy.archive_problem))
         elif state.archived is None:
-            found.append(ARCHIVE_BEHIND.at(copy.name, "no changes were ever archived"))
+            found.append(ARCHIVE_BEHIND.at(copy.name, "no changes have been archived yet"))
         elif now - state.archived > ARCHIVE_PAUSE:
             found.append(
-                ARCHIVE_BEHIND.at(copy.name, f"the newest archived second was {span_text(now - state.archived)} ago")
+                ARCHIVE_BEHIND.at(copy.name, f"the change archive is {span_text(now - state.archived)} behind")
             )
     if state.newest is not None and (state.verified is None or now - state.verified.time > promised.verified_within):
         last = "never verified" if state.verified is None else f"last verified on {state.verified.time:%Y-%m-%d}"
@@ -604,13 +605,13 @@ def _rpo_findings(status: ClusterStatus) -> list[Finding]:
     # The tier promises backups, so a fresh archive does not excuse missing ones.
     if rpo is None or lost is None or status.newest is None or (age := status.now - status.newest) <= rpo:
         return []
-    what = f"the writes of {span_text(lost)} would be lost"
+    what = f"{span_text(lost)} of writes are at risk"
     if lost <= rpo:
-        what = f"only the archive has the writes of the last {span_text(age)}"
+        what = f"the last {span_text(age)} of writes are only in the change archive"
     if unread := [copy.name for copy in status.copies if copy.state is None]:
-        what = f"without {' and '.join(unread)}, {what}"
+        what = f"excluding {' and '.join(unread)}, {what}"
     remedy = advice(RUN_OR_RETIRE) if status.promised is None else ""
-    return [RPO_BREACHED.at(status.cluster, f"{what}; the limit is {span_text(rpo)}", remedy=remedy)]
+    return [RPO_BREACHED.at(status.cluster, f"{what}; the RPO is {span_text(rpo)}", remedy=remedy)]
 
 
 def _drill_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
@@ -623,12 +624,14 @@ def _drill_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
             first = min((state.oldest for state in states if state.oldest is not None), default=None)
             is_new = first is not None and status.now - first <= patience
             unmeasured = RTO_UNMEASURED.at(
-                status.cluster, "no drill has restored a backup yet", remedy=_remedy(promised)
+                status.cluster, "no drill (restore test) has succeeded yet", remedy=_remedy(promised)
             )
             found.append(_as_note_if(unmeasured, is_advice=is_new and not promised.is_own_tier))
     elif rebuilt.seconds > promised.rto.total_seconds():
         took = span_text(timedelta(seconds=rebuilt.seconds))
-        evidence = f"{rebuilt.point} took {took} on {rebuilt.time:%Y-%m-%d}, the limit is {span_text(promised.rto)}"
+        evidence = (
+            f"restoring {rebuilt.point} took {took} on {rebuilt.time:%Y-%m-%d}; the RTO is {span_text(promised.rto)}"
+        )
         found.append(RTO_BREACHED.at(status.cluster, evidence))
     if rebuilt is not None and status.newest is not None and status.newest - rebuilt.time > patience + promised.every:
         evidence = f"the last drill was on {rebuilt.time:%Y-%m-%d}"

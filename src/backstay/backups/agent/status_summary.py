@@ -41,29 +41,29 @@ lazy from backstay.history.holds import Suspicion
 
 _PHRASES = {
     HISTORY_BREAK.code: "etcd has lost data",
-    BACKUP_UNCOMPARED.code: "a backup in {} was not compared with the later ones",
+    BACKUP_UNCOMPARED.code: "a backup in {} was not compared with later backups",
     BACKUP_IN_FUTURE.code: "the last backup in {} is dated in the future",
-    SNAPSHOT_STALE.code: "the last backup may lack the newest writes",
-    BACKUP_UNREADABLE.code: "the last backup cannot decrypt its own values",
-    BACKUP_DIVERGED.code: "the last backup came from a member with different data",
-    BACKUP_INCOMPLETE.code: "the last backup lacks a file",
-    NAME_SHARED.code: "two clusters have this name in {}",
+    SNAPSHOT_STALE.code: "the last backup may be missing recent writes",
+    BACKUP_UNREADABLE.code: "the last backup contains undecryptable values",
+    BACKUP_DIVERGED.code: "the last backup is from an inconsistent member",
+    BACKUP_INCOMPLETE.code: "the last backup is missing a file",
+    NAME_SHARED.code: "two clusters share this name in {}",
     POINTS_DISPUTED.code: "backups in {} were wrongly marked for deletion",
-    ARCHIVE_BEHIND.code: "the archive in {} is behind",
-    ARCHIVE_FAILING.code: "the archive in {} fails",
-    ARCHIVE_GAP.code: "the archive in {} has a gap",
-    ATTEMPT_FAILED.code: "the last attempt failed",
-    CHANGES_UNSAVED.code: "the changes are not saved",
-    COPY_BEHIND.code: "{} lacks the newest backup",
-    COPY_TAMPERED.code: "{} is damaged, or was changed",
-    DELETION_OVERDUE.code: "nobody deletes the expired backups in {}",
+    ARCHIVE_BEHIND.code: "archiving to {} is lagging",
+    ARCHIVE_FAILING.code: "archiving to {} is failing",
+    ARCHIVE_GAP.code: "the change archive in {} has a gap",
+    ATTEMPT_FAILED.code: "the last backup attempt failed",
+    CHANGES_UNSAVED.code: "changes are not being archived",
+    COPY_BEHIND.code: "{} is missing the latest backup",
+    COPY_TAMPERED.code: "{} is corrupt or was tampered with",
+    DELETION_OVERDUE.code: "expired backups in {} are not being pruned",
     DRILL_FAILED.code: "the last drill from {} failed",
-    DRILL_OVERDUE.code: "the drills have stopped",
-    NOTHING_SAVED.code: "there is no backup",
-    RTO_BREACHED.code: "a restore takes longer than promised",
-    RTO_UNMEASURED.code: "no drill has restored a backup",
-    VERIFICATION_FAILED.code: "a backup in {} is damaged",
-    VERIFICATION_OLD.code: "the backups in {} are not verified",
+    DRILL_OVERDUE.code: "drills are overdue",
+    NOTHING_SAVED.code: "no backups exist",
+    RTO_BREACHED.code: "the restore time exceeds the RTO",
+    RTO_UNMEASURED.code: "no drill has succeeded yet",
+    VERIFICATION_FAILED.code: "a backup in {} is corrupt",
+    VERIFICATION_OLD.code: "verification of {} is overdue",
 }
 
 
@@ -98,25 +98,25 @@ def beside_backups(status: ClusterStatus) -> str:
     phrases = []
     if status.etcd is not None and status.etcd.has_outage:
         is_timeout = status.etcd.has_only_timeouts
-        phrases.append("a request to etcd timed out" if is_timeout else "a member of etcd does not serve")
+        phrases.append("a request to etcd timed out" if is_timeout else "an etcd member is unavailable")
     elif status.etcd is not None and status.etcd.seen:
         phrases.append("etcd needs attention")
     if status.undelivered:
-        phrases.append("alerts are not delivered")
+        phrases.append("alert delivery is failing")
     return " and ".join(phrases)
 
 
 def summary(status: ClusterStatus) -> str:
     """The most urgent trouble of the backups, or the reason why they cannot be confirmed; empty if they are OK."""
     if is_unconfirmed(status) and status.changes_saved_until is not None:
-        return f"no changes are known to be saved since {moment_text(status.changes_saved_until, status.now)} UTC"
+        return f"no archived changes confirmed since {moment_text(status.changes_saved_until, status.now)} UTC"
     if not status.troubles:
         return ""
     worst = status.troubles[0]
     if event := next((event for event in status.events if worst in event.kept), None):
         return event.what(with_names=False)
     if isinstance(worst, Suspicion):
-        return "much was deleted"
+        return "mass deletion detected"
     if worst.code == RPO_BREACHED.code and status.newest is not None:
         is_today = status.newest.date() == status.now.date()
         return f"no backup since {(moment_text if is_today else day_text)(status.newest, status.now)}"
@@ -124,7 +124,7 @@ def summary(status: ClusterStatus) -> str:
     if copy is not None and copy.failure is not None and worst.code != COPY_TAMPERED.code:
         is_absent = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent)
         question = f": is {copy.location} mounted?" if is_absent and copy.location.startswith("/") else ""
-        return f"{copy.name} cannot be reached{question}"
+        return f"{copy.name} is unreachable{question}"
     return trouble_phrase(worst.code, worst.subject) or worst.sentence
 
 
@@ -152,7 +152,7 @@ def headline(troubled: int, clusters: int, unconfirmed: int = 0) -> str:
         return f"{unconfirmed} of {clusters} clusters may have unsaved changes"
     if not troubled:
         return f"All {clusters} clusters are OK"
-    return f"{troubled} of {clusters} clusters {plural(troubled, 'needs', 'need')} you"
+    return f"{troubled} of {clusters} clusters {plural(troubled, 'needs', 'need')} attention"
 
 
 def worst_first(clusters: Sequence[ClusterStatus]) -> list[ClusterStatus]:

@@ -166,7 +166,7 @@ class TimerArchive:
         copies = [copy for copy in ended if claims[copy.name] is True]
         results = outcome(lambda: self._back_up(copies, open_source, now)) if copies else {}
         if isinstance(results, errors.BackstayError):
-            _log.info("the archive was not restarted: %s", describe_failure(results))
+            _log.info("archiving was not restarted: %s", describe_failure(results))
             return ()
         return tuple(CopyOutcome(name, stored) for name, stored in results.items() if isinstance(stored, Stored))
 
@@ -216,9 +216,11 @@ class TimerArchive:
             state = copy.state_of(repository)
             root = newest_root(archive_directory(state.directory, copy.cluster))
             if root is None and not state.lineage(copy.cluster):  # a pod without a state would restart in every run
-                return replace(before, paused="this host remembers no backup on which changes could build")
+                return replace(before, paused="this host has no record of a base backup for the changes")
             if root is None:
-                return self._end(copy, before, HistoryEndsError("no backup was made since `keep_changes` was set"))
+                return self._end(
+                    copy, before, HistoryEndsError("no backup has been taken since `keep_changes` was set")
+                )
             if batch := last_batch_after(repository.store, root, before.other_batch):
                 if not before.other_batch and (reason := self._check_before_handover(copy, repository, look)):
                     return self._end(copy, before, reason)
@@ -246,7 +248,7 @@ class TimerArchive:
             status = follower.status
         report = replace(before, waiting_bytes=status.waiting_bytes)
         if status.known is None and not status.waiting:
-            reason = str(status.problem or "etcd has more changes than one run can read")
+            reason = str(status.problem or "there are more changes than a single run can read")
             if status.revision == before.stuck_at:  # every later run would fail in the same way
                 raise HistoryEndsError(f"the changes after revision {status.revision} cannot be read: {reason}")
             if status.problem is None:
@@ -303,13 +305,13 @@ class TimerArchive:
         report = replace(before, revision=0, other_batch=batch, looks=looks, paused="")
         was_abandoned = before.is_abandoned and batch == before.other_batch
         if was_abandoned or is_abandoned(name.second, looks):
-            end = HistoryEndsError("the host that has kept the changes has stopped")
+            end = HistoryEndsError("the host that was archiving the changes has stopped")
             return self._end(copy, replace(report, is_abandoned=True), end)
         return replace(report, is_abandoned=False)
 
     def _end(self, copy: RepositoryCopy, report: ArchiveReport, end: HistoryEndsError) -> ArchiveReport:
         self._ended[copy.name] = end
-        return replace(report, paused=f"{end}; that needs a new backup")
+        return replace(report, paused=f"{end}; a new backup is required")
 
     def _claim(self, copy: RepositoryCopy, now: datetime) -> bool:
         """Whether this host may make the backup. The limit holds for all hosts together."""
@@ -361,7 +363,7 @@ class TimerArchive:
 
     def _save(self, name: str, report: ArchiveReport) -> None:
         if report.paused:
-            _log.info("the archive in %s pauses: %s", name, report.paused)
+            _log.info("archiving to %s is paused: %s", name, report.paused)
         with suppress(errors.BackstayError):
             put_report(self.state, self.promised.cluster, name, report)
 

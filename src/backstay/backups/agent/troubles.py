@@ -115,7 +115,7 @@ def _broken_promises(findings: Iterable[Finding]) -> Iterable[Finding]:
 def _slow_restore(seconds: float | None, promised: Promised) -> Iterator[Finding]:
     if seconds is not None and seconds > promised.rto.total_seconds():
         yield RTO_BREACHED.at(
-            promised.cluster, f"a restore took {seconds:.0f} s, the tier allows {span_text(promised.rto)}"
+            promised.cluster, f"the restore took {seconds:.0f} s, which exceeds the RTO of {span_text(promised.rto)}"
         )
 
 
@@ -170,7 +170,7 @@ def of_failed_run(finding: Finding, copies: Iterable[str]) -> Trouble:
 
 def of_interruption(copies: Iterable[str]) -> Trouble:
     """The trouble of a run that has ended during its maintenance."""
-    evidence = "the run ended during its drill or while it deleted old backups"
+    evidence = "the run was interrupted during a drill or while deleting expired backups"
     return Trouble.of([Problem(code=INTERRUPTED, evidence=evidence, remedy=RUN_KILLED.remedy)], copies)
 
 
@@ -180,7 +180,7 @@ def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]
     kit = f"recovery-{repositories[0]}.txt" if repositories else "recovery-kit.txt"
 
     def problem(last: Heartbeat) -> Problem:
-        evidence = f"{last.host} has not run since {last.time:%Y-%m-%d %H:%M} UTC"
+        evidence = f"backstay has not run on {last.host} since {last.time:%Y-%m-%d %H:%M} UTC"
         line = suggest(OWN, "backstay revoke {} --root-key {}", last.host, kit)
         return Problem(code=HOST_SILENT.code, evidence=evidence, remedy=advice(REVOKE_SILENT, line))
 

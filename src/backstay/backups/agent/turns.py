@@ -164,7 +164,7 @@ class Turns:
             return results
         for name, result in self._workers.work(jobs, self._promised.reach.total_seconds()).items():
             if isinstance(result, errors.BackstayError):
-                _log.info("no turns are taken in %s: %s", name, describe_failure(result))
+                _log.info("cannot coordinate with other hosts in %s: %s", name, describe_failure(result))
             else:
                 results[name] = result
         return results

@@ -31,7 +31,7 @@ class UndeliveredAlert:
 
     def sentence(self, now: datetime) -> str:
         """What has failed, when and why."""
-        return f"the message of {moment_text(self.time, now)} UTC did not reach {self.receiver}: {self.why}"
+        return f"the alert from {moment_text(self.time, now)} UTC was not delivered to {self.receiver}: {self.why}"
 
 
 def note_undelivered(state: Path, receiver: Receiver, why: str, now: datetime) -> None:
@@ -40,7 +40,7 @@ def note_undelivered(state: Path, receiver: Receiver, why: str, now: datetime) -
     try:
         write_note(LocalDisk(), _file(state, receiver), content.encode())
     except (errors.BackstayError, OSError) as problem:
-        _log.info("the undelivered alert could not be noted: %s", problem)
+        _log.info("could not record the undelivered alert: %s", problem)
 
 
 def note_delivered(state: Path, receiver: Receiver) -> None:

@@ -44,8 +44,8 @@ def saved_until(
 def unsaved_finding(cluster: str, until: datetime, reports: Mapping[str, ArchiveReport], now: datetime) -> Finding:
     """The finding about the changes after `until`, with the reasons that the last run has noted."""
     reasons = [f"in {enumerated(names)}, {why}" for why, names in pauses(reports).items()]
-    why = "; ".join(reasons) or "no run on this host has stored them"
-    return CHANGES_UNSAVED.at(cluster, f"no changes were saved since {moment_text(until, now)} UTC: {why}")
+    why = "; ".join(reasons) or "no run on this host has archived them"
+    return CHANGES_UNSAVED.at(cluster, f"no changes have been archived since {moment_text(until, now)} UTC: {why}")
 
 
 def pauses(reports: Mapping[str, ArchiveReport]) -> dict[str, list[str]]:

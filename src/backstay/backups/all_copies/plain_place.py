@@ -58,10 +58,10 @@ class PlainPlace:
         names = [blob.name for blob in store.list(PREFIX)]
         if any(vanished_findings(self.name, names, self._last_backups(cluster)) for cluster in clusters):
             raise errors.StorageAbsent(
-                "none of the backups that this host has stored is there",
+                "none of the backups stored by this host were found",
                 where=store.location,
-                why="its disk or share may not be mounted",
-                next_step="mount it; if you have removed the files, make a new backup",
+                why="the disk or network share may not be mounted",
+                next_step="mount it; if you removed the files intentionally, take a new backup",
             )
 
     def copies(self) -> list[BackupCopy]:

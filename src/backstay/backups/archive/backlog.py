@@ -102,7 +102,7 @@ class SharedSnapshot:
                 file = on_failure.enter_context(_saved(client, self._scratch))
                 store = on_failure.enter_context(open_nameless(file.fileno()))
                 if store.revision < newest:  # a balancer has chosen another member, or the database file was replaced
-                    raise errors.SnapshotInvalid("etcd has sent a snapshot that lacks its newest writes")
+                    raise errors.SnapshotInvalid("etcd sent a snapshot that is missing its latest writes")
                 on_failure.pop_all()
             if self._file is not None:
                 self._file.close()

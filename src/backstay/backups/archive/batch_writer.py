@@ -214,7 +214,7 @@ class Cutter:
             own = end_of(at, records)
             if own.hashes and not own.hashes.issuperset(root.end.hashes):
                 raise OtherHistoryError(
-                    f"revision {at} has different content in the last backup than in the archive of changes"
+                    f"the content of revision {at} differs between the last backup and the change archive"
                 )
             records = [record for record in records if record.main > at]
             if lacks_keys(root, old, records):

@@ -32,4 +32,4 @@ def warm_cache(repository: Repository, root: Root, batches: int, revision: int) 
             for window in timeline.after(point) if point.sequence == root.sequence else ():
                 last_changes(repository, window, window.end)
     except (errors.BackstayError, MemoryError) as problem:
-        _log.info("the cache of last changes was not updated: %s", problem)
+        _log.info("the cache of recent changes was not updated: %s", problem)

@@ -25,15 +25,15 @@ class ForkError(HistoryEndsError):
     """
 
     def __init__(self) -> None:
-        super().__init__("the repository contains archived changes that this host does not remember")
+        super().__init__("the repository contains archived changes that this host has no record of")
 
 
 def require_reached(newest: int, end: End) -> None:
     """Raise `OtherHistoryError` if `newest`, the result of a linearizable read, is older than `end`."""
     if newest < end.revision:
         raise OtherHistoryError(
-            f"etcd is at revision {newest}, but had reached revision {end.revision} before: etcd was restored "
-            "or has lost writes"
+            f"etcd is at revision {newest} but previously reached revision {end.revision}, so it was restored or has "
+            "lost writes"
         )
 
 
@@ -41,5 +41,5 @@ def require_same(sent: Sequence[StoredRecord], end: End) -> None:
     """Raise `OtherHistoryError` unless `sent` are the records of `end`, or those that a compaction has left of them."""
     if (not sent and not end.is_deletion) or not end.hashes.issuperset(map(hash_of, sent)):
         raise OtherHistoryError(
-            f"revision {end.revision} in etcd has different content than before: etcd was restored or has lost writes"
+            f"the content of revision {end.revision} has changed, so etcd was restored or has lost writes"
         )

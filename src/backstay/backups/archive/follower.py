@@ -200,7 +200,7 @@ class Follower:
         """Upload the batches of earlier runs, and return the tail after them. Raises `HistoryEndsError`."""
         tail = self._cutter.last()
         if tail is None:
-            raise HistoryEndsError("this host has not made a backup yet")
+            raise HistoryEndsError("this host has not taken a backup yet")
         self._send(tail)
         self._check_chain(tail)
         self._require_no_fork(tail)
@@ -253,7 +253,7 @@ class Follower:
         self._state = State.STARTING
         tail = self._cutter.last()
         if tail is None:
-            self._back_up("this host has not made a backup yet")
+            self._back_up("this host has not taken a backup yet")
         else:
             self._check_chain(tail)
         return tail
@@ -263,7 +263,7 @@ class Follower:
         now = self._clock.monotonic()
         if now < self._next_backup_at:
             raise errors.ArchiveStopped(
-                "the archive of changes has stopped; it continues after the next backup, which backstay makes automatically",
+                "continuous archiving has stopped and will resume after the next backup, which backstay takes automatically",
                 why=self._backup_failure or reason,
             )
         self._next_backup_at = now + self._intervals.between_backups
@@ -271,7 +271,7 @@ class Follower:
         try:
             self._make_backup(reason if is_other else "")
         except errors.BackstayError as problem:
-            self._backup_failure = f"the last attempt has failed: {problem}"
+            self._backup_failure = f"the last attempt failed: {problem}"
             if not isinstance(problem, _WITHOUT_SNAPSHOT):
                 self._wasted_backups += 1
                 self._next_backup_at = self._clock.monotonic() + self._intervals.pause_after(self._wasted_backups)
@@ -317,6 +317,5 @@ class Follower:
         self._cutter.cut(tail)
         self._spool.remove(self._spool.entries()[::-1])
         raise HistoryEndsError(
-            f"more than {self._most_bytes >> 20} MiB of changes were waiting to be sent to the repository, so "
-            "backstay deleted these changes"
+            f"the upload backlog exceeded {self._most_bytes >> 20} MiB, so backstay discarded the pending changes"
         )

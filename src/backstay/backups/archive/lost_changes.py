@@ -77,7 +77,7 @@ class OwnBatches:
                 try:
                     changes = call()
                 except errors.BackstayError as problem:
-                    _log.info("a batch of the archive was not compared with etcd: %s", describe_failure(problem))
+                    _log.info("an archive batch was not compared with etcd: %s", describe_failure(problem))
                     if problem.kind.retryable:
                         return  # each further batch would wait for the same timeout
                     continue
@@ -129,7 +129,7 @@ def find_lost_changes(
         if changes.end > reached:
             # The archive may have continued since the snapshot, so only the running etcd can decide.
             if (newest := newest_revision()) is not None and newest < changes.end:
-                return f"etcd is at revision {newest}, but the archive contains changes up to revision {changes.end}"
+                return f"etcd is at revision {newest}, but the change archive extends to revision {changes.end}"
             reached = changes.end
         if comparison.is_conclusive(changes.end) and not batches.is_forked:
             break

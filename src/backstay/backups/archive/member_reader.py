@@ -90,8 +90,8 @@ class Members(Closing):
                 return None
             self.close()
             raise HistoryEndsError(
-                f"etcd has compacted revision {end.revision}, after which the archive must continue; the oldest "
-                f"revision left is {problem.compact_revision}"
+                f"etcd has compacted revision {end.revision}, from which archiving must resume; the oldest available "
+                f"revision is {problem.compact_revision}"
             ) from None
         except errors.BackstayError, HistoryEndsError:
             self._use_next()
@@ -201,7 +201,7 @@ class Members(Closing):
             self._close_watch()  # `backstay serve` ends a sealed watch without a message (see `WatchRequest`)
         elif now - since >= timeout:
             what = f"etcd did not send the changes up to revision {newest} within {timeout:g} seconds"
-            watch.end(errors.MemberLags(what, why=f"the last revision that etcd sent is {reached}"))
+            watch.end(errors.MemberLags(what, why=f"the last revision received was {reached}"))
             self._patience_seconds = min(2 * self._patience_seconds, _MOST_PATIENCE_SECONDS)
 
     def _open(self, start: int, *, follows_snapshot: bool = False) -> Watch:

@@ -38,7 +38,7 @@ def is_history_saved(
             with Members(options, clock, Intervals(), SharedSnapshot(scratch)) as members:
                 members.require_continued(end, _READING_SECONDS)
         except (OtherHistoryError, errors.BackstayError) as problem:
-            _log.info("the saved revision %d does not count: %s", end.revision, describe_failure(problem))
+            _log.info("ignoring saved revision %d: %s", end.revision, describe_failure(problem))
             continue
         except HistoryEndsError:
             pass  # etcd has already compacted beyond `revision`, so no change is left to lose

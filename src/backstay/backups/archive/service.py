@@ -141,7 +141,7 @@ class _Backups:
         """Make a backup that takes over the batches of the running `follower`."""
         if follower.has_lost_batch():
             self.state.end_epoch()  # the lost file may be a slot of today's key, which the last backup needs too
-            self.backed_up(self._make(BackupOptions(full_because="the storage has lost a file of the archive")))
+            self.backed_up(self._make(BackupOptions(full_because="an archive file is missing from the storage")))
         else:
             self._make(BackupOptions())
 

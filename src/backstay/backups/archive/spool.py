@@ -93,10 +93,8 @@ class Spool:
 
         Raises `TargetFull`.
         """
-        step = (
-            "make room on this disk, or move the state directory to another one, and set `state_dir` in backstay.toml"
-        )
-        require_room(self.directory, written.size + STEP_BYTES + NOTE_BYTES, "the archive's spool", next_step=step)
+        step = "free up space on this disk, or move the state directory to another disk and set `state_dir` in backstay.toml"
+        require_room(self.directory, written.size + STEP_BYTES + NOTE_BYTES, "the archive spool", next_step=step)
         self.keep_key(epoch, trust)
         entry = self._entry(name, self.store.put(name, written.content))
         with self._lock:
@@ -149,8 +147,8 @@ class Spool:
             return EpochKey(epoch, bytes.fromhex(text.strip()))
         except (OSError, ValueError) as problem:
             raise errors.KeyUnavailable(
-                "this host cannot upload its buffered changes of etcd to the archive: they are encrypted, and their key is "
-                "missing from the state directory",
+                "the buffered etcd changes cannot be uploaded to the archive because their encryption key is missing "
+                "from the state directory",
                 where=where,
             ) from problem
 

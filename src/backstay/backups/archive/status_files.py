@@ -62,7 +62,7 @@ def resent_text(before: FollowerStatus | None, status: FollowerStatus) -> str:
     if count <= 0:
         return ""
     files, them = ("a file", "it") if count == 1 else (f"{count} files", "them")
-    return f"the storage had lost {files} or cut {them} short, so the archive has sent {them} again"
+    return f"the storage had lost or truncated {files}, so backstay uploaded {them} again"
 
 
 def put_report(state: Path, cluster: str, copy: str, report: ArchiveReport) -> None:

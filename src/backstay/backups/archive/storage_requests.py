@@ -55,7 +55,7 @@ def store_again(store: BlobStore, name: str, content: Content, size: int, *, rep
         store.put(name, content, create_only=False)
     if (store.stat(name).size if replaces else store_new(store, name, content, size)) != size:
         raise errors.ObjectDamaged(
-            f"the file `{name}` in the storage does not have the {size} bytes that backstay sent",
+            f"the size of `{name}` in the storage does not match the {size} bytes that were uploaded",
             where=store.location,
-            next_step="check the free space and the log of the storage, which may have cut the upload short",
+            next_step="the upload may have been truncated; check the free space and logs of the storage server",
         )

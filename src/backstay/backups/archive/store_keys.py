@@ -50,7 +50,8 @@ class KeyCheck:
             elif served is not None or name not in self._of_clients:
                 self._of_clients.discard(name)
                 raise HistoryEndsError(
-                    f"revision {record.main} has a value that is encrypted with the key {name}, which the last backup does not name"
+                    f"revision {record.main} contains a value encrypted with key {name}, which is not listed in the "
+                    "last backup"
                 )
 
 

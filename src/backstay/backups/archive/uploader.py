@@ -240,7 +240,7 @@ class Sender(Closing):
             return
         if not self._spool.is_intact(entry):
             raise errors.ObjectDamaged(
-                "a file of the archive cannot be uploaded again: its copy in the state directory is missing or damaged",
+                "an archive file cannot be uploaded again because its local copy in the state directory is missing or corrupt",
                 where=str(self._spool.directory),
             )
         content = partial(self._spool.content, entry)
@@ -261,8 +261,8 @@ def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
 def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
     return errors.ArchiveStopped(
         advice(
-            "{} is missing or damaged in the storage, and backstay has failed to replace it. So backstay makes a new backup. "
-            "Afterwards, `backstay list REPO` shows whether the archive has a gap",
+            "{} is missing or corrupt in the storage and could not be replaced, so backstay is taking a new backup. "
+            "Afterwards, run `backstay list REPO` to check whether the archive has a gap",
             what,
         ),
         why=str(problem),

@@ -99,7 +99,7 @@ class Watch(Closing):
 
     def close(self) -> None:
         """End the watch. Idempotent."""
-        self.end(errors.StreamBroken("the archive has stopped watching etcd for changes"))
+        self.end(errors.StreamBroken("the archiver has stopped watching etcd for changes"))
 
     def _has_no_more_for_now(self) -> bool:
         return self._size >= self._buffer_bytes or self._has_read_all or self.problem is not None
@@ -145,8 +145,8 @@ class Watch(Closing):
         """Raise `EventsWrong` if a revision is missing, comes twice, or puts a key twice."""
         if record.main != self._last or self._is_last_whole or (not record.tombstone and record.key in self._puts):
             raise errors.EventsWrong(
-                f"etcd left out changes or sent changes twice: after revision {self._last} came revision {record.main}, "
-                f"with a change of the key {record.key[:100]!r}",
+                f"etcd skipped or repeated watch events: revision {self._last} was followed by revision "
+                f"{record.main}, which modified key {record.key[:100]!r}",
             )
         if not record.tombstone:
             self._puts.add(record.key)

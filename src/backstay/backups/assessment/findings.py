@@ -9,13 +9,17 @@ from backstay.text.plural import plural
 
 def findings_of(assessment: Assessment, subject: str) -> tuple[Finding, ...]:
     """A warning for each failed check, without the details that only the backup's host has."""
-    again = advice("run `sudo backstay doctor` on etcd's hosts; when etcd serves, run `backstay run --now`")
+    again = advice("run `sudo backstay doctor` on the etcd hosts, then run `backstay run --now` once etcd is healthy")
     findings = (
         SNAPSHOT_STALE.at(
-            subject, "the backup may lack the newest writes: its member was cut off, or lagged", remedy=again
+            subject,
+            "the backup may be missing recent writes because the member was partitioned or lagging",
+            remedy=again,
         ),
-        BACKUP_UNREADABLE.at(subject, "the backup has values that its own keys do not decrypt"),
-        BACKUP_INCOMPLETE.at(subject, "the backup lacks a file of the control plane"),
+        BACKUP_UNREADABLE.at(
+            subject, "the backup contains values that cannot be decrypted with the stored encryption keys"
+        ),
+        BACKUP_INCOMPLETE.at(subject, "the backup is missing a control-plane file"),
     )
     return tuple(finding for finding, answer in zip(findings, assessment, strict=True) if answer is Answer.NO)
 
@@ -23,19 +27,18 @@ def findings_of(assessment: Assessment, subject: str) -> tuple[Finding, ...]:
 def describe(assessment: Assessment, secrets: int = 0) -> str:
     """One sentence about what was found, without a full stop. `secrets` is the number of decrypted Secrets, if it is known."""
     if set(assessment) == {Answer.UNKNOWN}:
-        return "its keys and certificates were not checked"
-    current = {Answer.YES: "it was current", Answer.NO: "it may lack the newest writes"}
+        return "keys and certificates not checked"
+    current = {Answer.YES: "up to date when taken", Answer.NO: "may be missing recent writes"}
     readable = {
-        Answer.YES: "its data is readable",
-        Answer.NO: "it has values that do not decrypt",
-        Answer.ELSEWHERE: "its values need a key that is kept elsewhere",
+        Answer.YES: "data readable",
+        Answer.NO: "some values cannot be decrypted",
+        Answer.ELSEWHERE: "requires an externally stored encryption key",
     }
     if secrets:
-        readable[Answer.YES] = f"its {secrets} {plural(secrets, 'Secret decrypts', 'Secrets decrypt')}"
+        readable[Answer.YES] = f"{secrets} {plural(secrets, 'Secret', 'Secrets')} decrypted"
     complete = {
-        Answer.YES: "its certificates and settings are stored",
-        Answer.NO: "it lacks a file",
-        Answer.ELSEWHERE: "Kubernetes' CA and service-account key are not in it",
+        Answer.YES: "includes certificates and configuration",
+        Answer.NO: "a required file is missing",
+        Answer.ELSEWHERE: "does not include the Kubernetes CA and service account signing key",
     }
-    *first, last = filter(None, map(dict.get, (current, readable, complete), assessment, strict=True))
-    return ", ".join((*first, f"and {last}")) if first else last
+    return "; ".join(filter(None, map(dict.get, (current, readable, complete), assessment, strict=True)))

@@ -41,9 +41,9 @@ def lost_findings(report: AssessmentReport, settings: BackupSettings, told: Coll
         wait = "" if _is_essential(path, report.expected[path]) else f"wait {MISSED_FOR.days} days, or "
         yield COMPANION_LEFT_OUT.at(
             path,
-            "earlier backups have this file, but now it is missing or damaged",
-            remedy=f"put the file back; the next run then makes a backup. If you have removed it on purpose, {wait}write "
-            f"below [clusters.{settings.cluster}] in backstay.toml: given_up = {given_up}",
+            "this file was included in earlier backups but is now missing or corrupt",
+            remedy="restore the file, and the next run will take a backup. If you removed it intentionally, "
+            f"{wait}add this under [clusters.{settings.cluster}] in backstay.toml: given_up = {given_up}",
         )
 
 

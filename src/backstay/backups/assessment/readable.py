@@ -87,26 +87,31 @@ def _by_key(found: Readability) -> dict[str, ValueGroup]:
 def _finding(lost: Mapping[str, ValueGroup], server: HostKeys | None, settings: BackupSettings) -> Finding:
     first = next(iter(lost.values()))
     values = counted(len(lost), "Secret" if all(group.resource == "secrets" for group in lost.values()) else "value")
-    key = f" with the key `{first.key_name}`" if first.key_name else ""
-    why = "the backup lacks that key" if first.outcome is Outcome.KEY_MISSING else first.outcome.value
+    key = f" encrypted with key `{first.key_name}`" if first.key_name else ""
+    why = "the backup does not contain that key" if first.outcome is Outcome.KEY_MISSING else first.outcome.value
     if server is None:
         step = (
-            "copy the API server's EncryptionConfiguration to this host, and add its path to `companions`, or to "
-            "--with-companions; if you keep it elsewhere, write `keys_elsewhere = true` in backstay.toml"
+            "copy the API server's EncryptionConfiguration to this host and add its path to `companions` or "
+            "--with-companions; if you store it elsewhere, set `keys_elsewhere = true` in backstay.toml"
         )
     elif server.path:
         step = advice(
-            "do not restart the API servers, which may still have the key. `sudo backstay doctor` finds the backup that contains "
-            "it, and prints the command that puts it back into {}",
+            "do not restart the API servers, because they may still have the key in memory. Run `sudo backstay "
+            "doctor` to find a backup that contains the key and print the command that restores it to {}",
             server.path,
         )
     else:
-        why, step = "its API server has no --encryption-provider-config", "give the API server that flag again"
+        why, step = (
+            "the API server is not configured with --encryption-provider-config",
+            "add that flag to the API server again",
+        )
     remedy = advice(
-        "{}. Then run `backstay run --now`. The last readable backup is kept. To give values up, list them below {} in "
-        "backstay.toml: given_up = {}",
+        "{}. Then run `backstay run --now`. The last readable backup is retained. To accept the loss of these "
+        "values, list them under {} in backstay.toml: given_up = {}",
         step,
         f"[clusters.{settings.cluster}]",
         json.dumps([*settings.given_up, *list(lost)[:_MOST_NAMED]], ensure_ascii=False),
     )
-    return BACKUP_UNREADABLE.at(settings.cluster, f"a new machine could not read {values}{key}: {why}", remedy=remedy)
+    return BACKUP_UNREADABLE.at(
+        settings.cluster, f"{values}{key} would be unreadable after a restore on a new machine: {why}", remedy=remedy
+    )

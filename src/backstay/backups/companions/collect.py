@@ -121,9 +121,9 @@ class _Finder:
         lacking = [kind for kind in needed if kind not in found.values()]
         if len(lacking) == len(needed):
             raise errors.CompanionUnreadable(
-                f"this host has no files of a control plane that was installed with {name}",
+                f"no {name} control-plane files were found on this host",
                 where=str(self.files.root),
-                why=f"for example, this host lacks {examples.get(lacking[0], 'the settings of an etcd')}",
+                why=f"for example, {examples.get(lacking[0], 'the etcd configuration')} was not found",
             )
         # A path that the user names has the kind `other`, but a restore looks for the real kind.
         self.kinds |= {path: kind for path, kind in found.items() if self.kinds.get(path, OTHER) == OTHER}
@@ -131,7 +131,7 @@ class _Finder:
         for place in missing.values():
             if place.is_of_add_on and self._is_out_of_sight(place.pattern, name):
                 self._problems.append(
-                    COMPANION_NOT_MOUNTED.at(place.pattern, f"{place.named_by} uses it, but it is not mounted here")
+                    COMPANION_NOT_MOUNTED.at(place.pattern, f"it is used by {place.named_by} but is not mounted here")
                 )
             else:
                 self._problems.append(_of_missing(place))
@@ -149,7 +149,7 @@ class _Finder:
         host = self.files.path(word)
         if not self._exists(word):
             raise errors.CompanionUnreadable(
-                f"cannot store `{word}` with the backup: this path does not exist", where=str(host)
+                f"cannot include `{word}` in the backup because the path does not exist", where=str(host)
             )
         is_directory = file_status.is_dir(host) and not file_status.is_symlink(host)
         paths = self._below(word) if is_directory else [word]
@@ -197,29 +197,32 @@ class _Finder:
 
 
 def _of_missing(place: Place) -> Finding:
-    loss = "; without it, nobody can read the encrypted Secrets in the backup" if place.kind == ENCRYPTION else ""
+    loss = "; the encrypted Secrets in the backup cannot be read without it" if place.kind == ENCRYPTION else ""
     return COMPANION_LEFT_OUT.at(
         place.pattern,
-        f"{place.named_by} names this file, but the file does not exist{loss}",
-        remedy="put the file back, or run the backup on a host that has it; for a pod, add its path to `companions` in "
-        "backstay.toml, so that it is mounted. If no restore needs it, add its path to `given_up` there",
+        f"this file is referenced by {place.named_by} but does not exist{loss}",
+        remedy="restore the file, or run the backup on a host that has it. If backstay runs in a pod, add the path "
+        "to `companions` in backstay.toml so that it is mounted. If the file is not needed for a restore, add its "
+        "path to `given_up` instead",
     )
 
 
 def _of_truncated(file: CompanionFile) -> Finding:
     return COMPANION_LEFT_OUT.at(
         file.listed.path,
-        "the file is empty or cut short, so the backup has no usable copy of it",
-        remedy="do not restart the control plane, which may still have it in memory. Put the file back, from another host or an "
-        "earlier backup. If no restore needs it, add its path to `given_up` in backstay.toml",
+        "the file is empty or truncated, so the backup does not contain a usable copy",
+        remedy="do not restart the control plane, because it may still have the file's content in memory. Restore "
+        "the file from another host or an earlier backup. If it is not needed for a restore, add its path to "
+        "`given_up` in backstay.toml",
     )
 
 
 def _of_too_large(place: Place) -> Finding:
     return COMPANION_LEFT_OUT.at(
         place.pattern,
-        f"{place.named_by} mounts this directory, which is too large to be stored unasked",
-        remedy="in backstay.toml, add the files that a new machine needs to `companions`, or else the directory to `given_up`",
+        f"this directory is mounted by {place.named_by} but is too large to be included automatically",
+        remedy="in backstay.toml, add the files that are needed for a restore to `companions`, or add the directory "
+        "to `given_up`",
     )
 
 
@@ -260,9 +263,9 @@ class _Reader:
         self._bytes += len(file.content)
         if len(self.files) >= MOST_FILES or self._bytes > MOST_BYTES:
             raise errors.CompanionUnreadable(
-                "the files to store with the backup are too many or too large",
-                why=f"the limits are {MOST_FILES} files, and a total size of {MOST_BYTES >> 20} MiB",
-                next_step="name fewer or smaller files with --with-companions, or in `companions` in backstay.toml",
+                "the control-plane files exceed the size or file count limit",
+                why=f"the limits are {MOST_FILES} files and {MOST_BYTES >> 20} MiB in total",
+                next_step="specify fewer or smaller files with --with-companions or in `companions` in backstay.toml",
             )
         self.files.append(file)
 
@@ -277,7 +280,7 @@ class _Reader:
         elif found.st_size > LARGEST_FILE:
             self.findings.append(
                 COMPANION_LEFT_OUT.at(
-                    path, f"the file has {found.st_size} bytes, and the limit is {LARGEST_FILE} bytes"
+                    path, f"the file is {found.st_size} bytes, which exceeds the limit of {LARGEST_FILE} bytes"
                 )
             )
             return None

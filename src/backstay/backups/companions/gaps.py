@@ -65,4 +65,4 @@ def _of_authority(files: HostFiles, etcd: Installation, layout: str) -> tuple[Fi
     certificate = files.host_path(authority)
     if any(files.may_exist(key) for key in keys_of(certificate)):
         return ()
-    return (AUTHORITY_KEY_ELSEWHERE.at(certificate, "the key of this certificate authority is not beside it"),)
+    return (AUTHORITY_KEY_ELSEWHERE.at(certificate, "the CA key was not found next to this certificate"),)

@@ -214,7 +214,7 @@ def _openshift(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
     """The content of the archive of `cluster-backup.sh`: the resources of the revision of each static pod that runs."""
     for program in CONTROL_PLANE:
         manifest = f"{files.host_path(found.manifests)}/{program}-pod.yaml"
-        yield Place(manifest, MANIFEST, "the restore of OpenShift")
+        yield Place(manifest, MANIFEST, "the OpenShift restore procedure")
         revision = re.search(rf"{STATIC_POD_RESOURCES}/{program}-pod-\d+", _text(files, manifest))
         if revision is not None:
             yield Place(f"{revision[0]}/{program}-pod.yaml", MANIFEST, manifest)
@@ -377,7 +377,7 @@ def _of_etcd(files: HostFiles, etcd: Installation) -> Iterator[Place]:
     for flag, path in etcd.paths.items():
         if flag.endswith("-file") and flag != "config-file" and flag not in etcd.unmounted:
             named = files.host_path(path)
-            yield Place(named, PKI, f"--{flag} of etcd")
+            yield Place(named, PKI, f"the etcd flag --{flag}")
             if flag.endswith("trusted-ca-file"):
                 yield from (Place(key, PKI) for key in keys_of(named))
             if "etcd" in (directory := posixpath.dirname(named)):  # not a directory such as /etc/ssl/certs

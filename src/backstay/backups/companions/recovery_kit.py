@@ -74,7 +74,7 @@ def slots_of_epoch(slot_names: Sequence[str], point: Manifest) -> frozenset[str]
 
 def encryption_providers(point: PointReader, progress: Progress) -> frozenset[str]:
     """The providers (such as `kms`) and the store keys (such as `store-630dcd29`) with which values of the point are encrypted."""
-    progress.begin("looking for encrypted values", None)
+    progress.begin("scanning for encrypted values", None)
     found: set[str] = set()
     for record in point.state():
         progress.advance(len(record.value))
@@ -101,14 +101,14 @@ def judge(kit: Kit, *, now: datetime, within: timedelta = PROVEN_WITHIN) -> tupl
     if kit.missing_copies:
         found.append(KIT_COPIES_FEW.at(kit.point.cluster, "; ".join(kit.missing_copies)))
     if kit.facts is None:
-        return (*found, KIT_SEALED.at(kit.point.id, "none of the given private keys can decrypt the backup"))
+        return (*found, KIT_SEALED.at(kit.point.id, "none of the specified private keys can decrypt the backup"))
     return (*found, *(_with_layout(finding, kit.host_layout) for finding in _judge_contents(kit)))
 
 
 def _with_layout(finding: Finding, layout: str | None) -> Finding:
     if layout is None or finding.code not in (KIT_PKI_MISSING.code, KIT_ENCRYPTION_MISSING.code):
         return finding
-    return replace(finding, remedy=advice("{}. This host's is `{}`", finding.remedy, layout))
+    return replace(finding, remedy=advice("{}. The value for this host is `{}`", finding.remedy, layout))
 
 
 def second_key_findings(backup: str, companions: Listing | None) -> list[Finding]:
@@ -116,7 +116,11 @@ def second_key_findings(backup: str, companions: Listing | None) -> list[Finding
     if companions is None or not companions.recipients:
         return []
     keys = " or ".join(companions.recipients)
-    return [KIT_SECOND_KEY.at(backup, f"for its certificates, a new machine needs a second key: that of {keys}")]
+    return [
+        KIT_SECOND_KEY.at(
+            backup, f"restoring the certificates on a new machine also requires the private key of {keys}"
+        )
+    ]
 
 
 def _judge_contents(kit: Kit) -> list[Finding]:
@@ -127,25 +131,27 @@ def _judge_contents(kit: Kit) -> list[Finding]:
         found.append(
             KIT_PKI_MISSING.at(
                 where,
-                "only the data of etcd was backed up"
+                "only the etcd data was backed up"
                 if kit.companions is None
-                else "no certificates were stored with the backup",
+                else "the backup does not contain any certificates",
             )
         )
     elif assessment.complete is Answer.ELSEWHERE:
-        found.append(KIT_PKI_MISSING.at(where, "the backup has the certificates of etcd, but not those of Kubernetes"))
+        found.append(
+            KIT_PKI_MISSING.at(where, "the backup contains the etcd certificates but not the Kubernetes certificates")
+        )
     store_keys = sorted(provider for provider in kit.providers or () if provider.startswith(KEY_PREFIX))
     if store_keys:
-        found.append(KIT_STORE_KEY.at(where, f"names of the keys that encrypted the values: {', '.join(store_keys)}"))
+        found.append(KIT_STORE_KEY.at(where, f"the values are encrypted with these keys: {', '.join(store_keys)}"))
     if providers := (kit.providers or frozenset()) - {*store_keys}:
         text = ", ".join(sorted(providers))
         if ENCRYPTION not in kit.kinds and assessment.readable in (Answer.NO, Answer.UNKNOWN):
-            found.append(KIT_ENCRYPTION_MISSING.at(where, f"no key for the values encrypted by {text}"))
+            found.append(KIT_ENCRYPTION_MISSING.at(where, f"the key for values encrypted with {text} is missing"))
         if "kms" in providers:
-            found.append(KIT_NEEDS_SERVICE.at(where, f"values are encrypted by {text}"))
+            found.append(KIT_NEEDS_SERVICE.at(where, f"values are encrypted with {text}"))
     for name in sorted(layouts & {name for name, layout in LAYOUTS.items() if TOKEN in layout.needed}):
         if TOKEN not in kit.kinds:
-            found.append(KIT_TOKEN_MISSING.at(where, f"no token of {name} was stored with the backup"))
+            found.append(KIT_TOKEN_MISSING.at(where, f"the backup does not contain the {name} token"))
     if not kit.release:
-        found.append(KIT_RELEASE_UNKNOWN.at(where, "the backup was made from a file or a directory"))
+        found.append(KIT_RELEASE_UNKNOWN.at(where, "the backup was taken from a file or directory"))
     return found

@@ -83,7 +83,7 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore, *
     if changed and not repairs:
         raise diverged(
             target,
-            f"`{changed[0]}` has {there[changed[0]].size} bytes at the target, {here[changed[0]].size} at the source",
+            f"`{changed[0]}` is {there[changed[0]].size} bytes at the target but {here[changed[0]].size} bytes at the source",
         )
     missing = tuple(here[name] for name in order if name not in there)
     new = [point for point in catalogue.points if point.where not in there]
@@ -136,7 +136,7 @@ def _refuse_another(repository: Repository, target: BlobStore, there: Mapping[st
     public = [name for name in there if name == object_names.DESCRIPTION or object_names.trust_number(name) is not None]
     for name in public:
         if _content(target, name) != _content(repository.store, name):
-            raise diverged(target, f"`{name}` has other content at the target")
+            raise diverged(target, f"the content of `{name}` differs at the target")
     if there and not public:
         raise errors.RepositoryExists(
             "the target already contains files that do not belong to a copy of this repository",
@@ -162,11 +162,11 @@ def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str
         if position not in known:
             if name in here or (catalogue.damage and _is_followed(position, here)):
                 continue
-            raise diverged(target, f"`{name}` exists only at the target: the source has no such manifest")
+            raise diverged(target, f"the manifest `{name}` exists at the target but not at the source")
         # Each manifest holds the hash of its predecessor, so comparing the newest one of a lineage is enough.
         following = object_names.manifest(position[0], position[1] + 1)
         if following not in there and sha256_text(_content(target, name) or b"") != known[position]:
-            raise diverged(target, f"`{name}` has other content at the target")
+            raise diverged(target, f"the content of `{name}` differs at the target")
 
 
 def _is_followed(position: tuple[str, int], here: Set[str]) -> bool:

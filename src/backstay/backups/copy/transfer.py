@@ -92,7 +92,7 @@ def checked_content(source: BlobStore, blob: Blob, sha256: str, progress: Progre
     except errors.BlobNotFound as problem:
         raise missing(blob.name, source) from problem  # a sweep may have deleted it since it was listed
     if size != blob.size or (sha256 and digest.hexdigest() != sha256):
-        raise damaged(blob.name, f"it has {size} bytes and the SHA-256 {digest.hexdigest()}")
+        raise damaged(blob.name, f"its size is {size} bytes and its SHA-256 checksum is {digest.hexdigest()}")
 
 
 def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[bytes]]) -> None:
@@ -102,7 +102,7 @@ def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[b
         # Another process may have stored this manifest meanwhile. Then both must be equal.
         if not put_once(target, name, b"".join(content())):
             raise errors.CopyDiverged(
-                "another program changed the target during the copy",
+                "another process modified the target during the copy",
                 where=target.location,
                 why=f"`{name}` now differs from the source",
             )
@@ -113,7 +113,7 @@ def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[b
         raise errors.ObjectMissing(
             f"`{name}` is missing or incomplete at the target, although the storage confirmed the upload",
             where=target.location,
-            next_step="check the free space and the log of the storage at the target, then copy to an empty location",
+            next_step="check the free space and logs of the target storage, then copy to an empty location",
         )
 
 

@@ -122,7 +122,7 @@ class VerifiedCopy:
         if not _SIGNED.fullmatch(name) or not _intact_sha256(self._target, name):
             return False
         if sha256:
-            raise diverged(self._target, f"`{name}` has other content at the target")
+            raise diverged(self._target, f"the content of `{name}` differs at the target")
         return True
 
     def _copy(self, source: BlobStore, blob: Blob, sha256: str, *, replaces: bool) -> bool:
@@ -138,9 +138,9 @@ class VerifiedCopy:
             return False
         if stored_sha256(self._target, blob.name, self._progress.advance) != sha256:
             raise errors.ObjectDamaged(
-                f"the target returned other content for `{blob.name}` than was stored",
+                f"the content of `{blob.name}` read back from the target differs from what was uploaded",
                 where=self._target.location,
-                next_step="check the disks and the log of the storage at the target, then run the command again",
+                next_step="check the disks and logs of the target storage, then run the command again",
             )
         return True
 

@@ -195,7 +195,7 @@ class _Content:
 def _read(source: BackupSource, store: OpenedStore, settings: BackupSettings, progress: Progress) -> _Content:
     """Refuse an unsound store, assess it, and compute the records to keep."""
     hash_kv = _prove(source, store, progress)
-    progress.begin("computing the file", None)
+    progress.begin("computing checksums", None)
     assessed = assess(source, store, settings)
     if native.absent is None:
         source.computing.fingerprint(store)  # while a thread still builds the file
@@ -222,7 +222,7 @@ def _prove(source: BackupSource, store: OpenedStore, progress: Progress) -> Hash
         proven = inspection.hash_kv
     if proven is None:
         raise errors.SourceUnsound(
-            "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so no backup was made",
+            "the backup failed because the snapshot's key-value checksum (HashKV) could not be computed",
             where=shown(store.path),
         )
     return HashFacts(proven.hash, proven.revision, proven.compact_revision)
@@ -393,7 +393,7 @@ def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:
     return [
         SLOT_MISSING.at(
             manifest.id,
-            f"the key service of {recipient.label} did not answer; its public key is {recipient.public}",
+            f"the key service for {recipient.label} did not respond (public key {recipient.public})",
         )
         for recipient in repository.trust.recipients
         if manifest.slots and recipient.id not in there
@@ -429,7 +429,9 @@ def examine(
     wrong = [finding for finding in found if finding.severity is Severity.ERROR]
     if inspection.trailer is Trailer.WRONG or wrong or inspection.nested_buckets or inspection.root_strays:
         first = str(wrong[0]) if wrong else "the file contains data that etcd never writes"
-        raise errors.SourceUnsound("the snapshot is damaged, so no backup was made", where=shown(store.path), why=first)
+        raise errors.SourceUnsound(
+            "the backup failed because the snapshot is corrupt", where=shown(store.path), why=first
+        )
     return inspection, found
 
 
@@ -456,9 +458,9 @@ def refuse_too_large(store: OpenedStore) -> None:
             if end - key > limit:
                 key_name = key_text(hashkv.user_key(page.buffer, value, end))
                 raise errors.RecordTooLarge(
-                    f"the value of `{key_name}` is too large for a repository",
+                    f"the value of `{key_name}` is too large to store in a repository",
                     where=shown(store.path),
-                    why=f"the key and its value take {size_text(end - key)}, and the limit is {size_text(limit)}",
+                    why=f"the key and value total {size_text(end - key)}, which exceeds the limit of {size_text(limit)}",
                 )
 
 

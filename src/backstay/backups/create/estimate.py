@@ -71,7 +71,7 @@ def measure(
             "the second snapshot is not a later snapshot of the same cluster",
             where=str(second.path),
             why=two.base_reason,
-            next_step="give two snapshots of one cluster, the older one first",
+            next_step="specify two snapshots of the same cluster, with the older one first",
         )
     return Measured(_interval(repository, one, two), first.file_size, second.file_size, first.revision, second.revision)
 

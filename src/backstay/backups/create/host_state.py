@@ -179,12 +179,12 @@ class WriterState:
             return self._key
         if data is None:
             raise errors.SigningKeyInvalid(
-                "this host has no key to sign backups with",
+                "this host does not have a signing key",
                 where=str(path),
                 why="the file does not exist",
                 next_step=advice(
-                    "if this host made backups before, specify its state directory with --state-dir; if not, create a key: "
-                    "`backstay admit REPO --root-key KIT`, with the recovery kit as KIT"
+                    "if this host has taken backups before, specify its state directory with --state-dir; otherwise, "
+                    "create a key with `backstay admit REPO --root-key KIT`, where KIT is the recovery kit"
                 ),
             )
         return read_signing_key(data.decode("utf-8", "replace"), str(path))
@@ -392,7 +392,7 @@ class WriterState:
             raise errors.RepositoryRolledBack(
                 "the repository at this location was replaced by a different one",
                 where=repository.store.location,
-                why="its root key, which identifies a repository, differs from the one that this host has stored",
+                why="its root key, which identifies the repository, does not match the one stored on this host",
             )
         self._require_trust(repository)
 
@@ -525,7 +525,7 @@ class WriterState:
 
     def _unusable(self, path: Path, problem: OSError) -> errors.BackstayError:
         return errors.StateUnusable(
-            "the state directory of backstay on this host cannot be read or written",
+            "the backstay state directory on this host cannot be read or written",
             where=str(path),
             why=problem.strerror or str(problem),
         )
@@ -643,7 +643,7 @@ def lock_file(path: Path, *, waits: bool = False) -> int | None:
     except BlockingIOError:
         os.close(descriptor)
         raise errors.RunAtWork(
-            "another backstay process is already working on this cluster", where=str(path.parent)
+            "another backstay process is already running for this cluster", where=str(path.parent)
         ) from None
     except OSError:
         pass  # a file system without locks: then nobody can hold one

@@ -48,7 +48,7 @@ from backstay.telemetry import Progress
 _FUTURE = timedelta(minutes=5)
 _LEFT_ALONE = (FileRole.BESIDE, FileRole.UNFINISHED)
 _BAD_FILE = (*DAMAGE, *NO_ACCESS)
-_MARKED = "retention has marked it for deletion; `backstay retention undelete` brings it back"
+_MARKED = "it was marked for deletion by the retention policy; use `backstay retention undelete` to restore it"
 
 
 class Fate(Enum):
@@ -172,11 +172,11 @@ def _require_utc_names(candidates: Iterable[Candidate], order: DateOrder | None)
             local = dated_locally(path, changed, order=order)
             if local is not None and local != dated_path(path, changed, order=order):
                 raise errors.Usage(
-                    "the file names contain local times, so their time zone is needed",
+                    "the file names contain local times, so a time zone must be specified",
                     where=shown(candidate.path),
-                    why="the modification time of this file matches its name in this host's time zone, not in UTC",
-                    next_step="add --zone with the zone of the host that wrote the files, such as --zone Europe/Berlin. To "
-                    "continue an earlier import that ran without --zone, add --zone UTC",
+                    why="this file's modification time matches its name in the local time zone, but not in UTC",
+                    next_step="add --zone with the time zone of the host that wrote the files, such as --zone "
+                    "Europe/Berlin. To resume an earlier import that ran without --zone, add --zone UTC",
                 )
 
 
@@ -200,7 +200,7 @@ def _looked_at(candidate: Candidate, zone: tzinfo, order: DateOrder | None, now:
             return file
         return replace(file, fate=Fate.REFUSED, why=f"{problem}: specify --date-order")
     if time > now + _FUTURE and file.fate is Fate.NEW:
-        return replace(file, time=time, time_source=how, fate=Fate.REFUSED, why="its time is in the future")
+        return replace(file, time=time, time_source=how, fate=Fate.REFUSED, why="its timestamp is in the future")
     return replace(file, time=time, time_source=how)
 
 
@@ -223,9 +223,9 @@ def run(
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
         raise errors.SigningKeyInvalid(
-            "the repository does not trust the signing key of this host",
+            "the repository does not trust this host's signing key",
             where=repository.store.location,
-            why=f"the key {key.public} is not among the valid keys of the repository",
+            why=f"key {key.public} is not one of the repository's trusted keys",
         )
     others = OtherImports(repository, options.cluster)
     catalogue = read_catalogue(repository).require_sound()
@@ -277,10 +277,11 @@ def _opened(file: ImportFile, unpacking: Unpacking) -> Iterator[tuple[OpenedStor
         inspection, _ = examine(store, progress, classifies=True)
         if inspection.hash_kv is None:
             raise errors.SourceUnsound(
-                "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so the file was not "
-                "imported",
+                "the file was not imported because the snapshot's key-value checksum (HashKV) could not be computed",
                 where=shown(path),
-                next_step=advice("run `backstay snapshot verify FILE` to see the damage, and import another snapshot"),
+                next_step=advice(
+                    "run `backstay snapshot verify FILE` for details of the corruption, and import a different snapshot"
+                ),
             )
         yield store, inspection
 
@@ -296,7 +297,7 @@ def _import(
 ) -> CommittedPoint:
     proven = inspection.hash_kv
     assert proven is not None
-    writer.progress.begin("computing the file", None)
+    writer.progress.begin("computing checksums", None)
     classification, built = compute(store, inspection.classification)
     draft = BackupDraft(
         destination.cluster,
@@ -351,7 +352,7 @@ class OtherImports:
                     self._times |= {manifest.time} if is_authorized(self._repository, manifest) else set()
         if time in self._times:
             raise errors.ImportOvertaken(
-                f"another import, which runs at the same time, has already stored the backup of {time:%Y-%m-%d %H:%M:%S}Z",
+                f"a concurrent import has already stored the backup from {time:%Y-%m-%d %H:%M:%S}Z",
                 where=self._repository.store.location,
             )
 

@@ -84,9 +84,9 @@ def new_recipient(label: str, public: str, *, offline: bool = False) -> TrustedR
     kind = recipient_type(public)
     if offline and kind != AGE:
         raise errors.RecipientInvalid(
-            f"`{public[:100]}` cannot be an offline recipient",
-            why="this key is in Vault or AWS KMS, but an offline recipient is a key for emergencies, which must work without "
-            "any service",
+            f"`{public[:100]}` cannot be used as an offline recipient",
+            why="this key is stored in Vault or AWS KMS, but an offline recipient is an emergency key that must work "
+            "without any external service",
             next_step="specify an `age1...` public key as the offline recipient",
         )
     KeyServices({}).recipient(kind, public)
@@ -125,9 +125,9 @@ def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[Tru
         recipients.append(TrustedRecipient(recovery.public, RECOVERY_LABEL, offline=True))
     if len({recipient.public for recipient in recipients}) < 2:
         raise errors.RecipientsTooFew(
-            "the repository needs a second key: its only key would be the one that you keep offline for emergencies",
-            next_step="create a key for daily use with --new-identity FILE, or specify an existing public key "
-            "with --recipient, or add --passphrase",
+            "the repository needs a second key in addition to the offline emergency key",
+            next_step="create a key for everyday use with --new-identity FILE, specify an existing public key with "
+            "--recipient, or add --passphrase",
         )
     return recipients, recovery
 
@@ -142,14 +142,14 @@ def require_usable(
     probed = probe(store, clock, random_source)
     if probed.features.reads_ranges is Answer.NO:
         raise errors.RepositoryUnsafe(
-            "the storage returned wrong data when backstay read back a test object",
+            "the storage returned incorrect data when a test object was read back",
             where=store.location,
             why=str(probed.findings[-1]) if probed.findings else "",
-            next_step="use another storage for the repository",
+            next_step="use a different storage backend for the repository",
         )
     if probed.features.create_refuses_existing is not Answer.YES and not options.single_writer:
         raise errors.RepositoryUnsafe(
-            "the storage does not prevent a program from overwriting existing objects", where=store.location
+            "the storage does not protect existing objects from being overwritten", where=store.location
         )
     refuse_occupied(store)
     return (*probed.findings, *lifecycle_findings(store))

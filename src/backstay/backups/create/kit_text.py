@@ -21,11 +21,11 @@ def kit_text(kit: RecoveryKit, owner: str, locations: Iterable[str], made: datet
     """The kit of `owner`, such as "the backstay repository ID". It serves the repositories at these `locations`."""
     lines = [
         f"# Recovery kit of {owner}, made {made:%Y-%m-%d %H:%M} UTC",
-        "# Keep it on paper, away from the cluster. Anyone with it can read every backup.",
+        "# Print this file and store it away from the cluster. Anyone who has it can read every backup.",
         *(recovery_line(location, has_identity=bool(kit.identities)) for location in locations),
     ]
     if kit.identities:
-        lines.append("# Recovery identity: opens all backups (--identity THIS-FILE, or age -d -i THIS-FILE)")
+        lines.append("# Recovery identity: decrypts all backups (--identity THIS-FILE, or age -d -i THIS-FILE)")
         lines += [identity.secret for identity in kit.identities]
     lines += ["# Root key: admits and revokes writers and recipients", kit.root.as_text()]
     return "\n".join(lines) + "\n"

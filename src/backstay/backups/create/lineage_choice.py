@@ -39,7 +39,9 @@ def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> 
     may_be_back = found.has_left_history or (found.was_empty and not state.is_empty)
     left_behind = (older for older in reversed(remembered[:-1]) if lineage_of(older.id) != present)
     if may_be_back and (older := first_continued(left_behind)):
-        return LineageChange(f"etcd continues the earlier backup {older.id}", lineage_of(older.id))
+        return LineageChange(
+            f"etcd's revision history follows on from the earlier backup {older.id}", lineage_of(older.id)
+        )
     is_recovered = bool(state.recoveries_since(last.state))
     if is_recovered and not any(state.recoveries[-1] in older.state.recoveries for older in remembered):
         return LineageChange("the cluster was recovered", _shared_id(repository_id, new, state.recoveries[-1].member))
@@ -49,7 +51,7 @@ def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> 
         # Hosts take turns within a lineage. If they have split into two clusters, one of these would never be saved.
         own = first_continued(older for older in reversed(remembered) if not _has_other_id(older, new.cluster_id))
         lineage = lineage_of(own.id) if own else _shared_id(repository_id, new, present)
-        return LineageChange("etcd has another cluster id", lineage)
+        return LineageChange("the etcd cluster ID has changed", lineage)
     return LineageChange()
 
 
@@ -77,5 +79,5 @@ def _has_other_id(backup: LastBackup, cluster_id: str) -> bool:
 
 def _why_left(state: Fingerprint, before: Fingerprint) -> str:
     if state.revision < before.revision:
-        return f"the revision of the cluster went back from {before.revision} to {state.revision}"
-    return "the data of the cluster does not continue the last backup"
+        return f"the cluster revision decreased from {before.revision} to {state.revision}"
+    return "the cluster's revision history does not follow on from the last backup"

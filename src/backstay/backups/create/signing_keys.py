@@ -54,8 +54,8 @@ def new_writer(repository: Repository, key: str, label: str, *, may_number: bool
     labels = {writer.label for writer in repository.trust.writers}
     if label in labels and not may_number:
         raise errors.Usage(
-            f"the repository already has a host with the name `{label}`",
-            next_step="choose another name with --writer NAME",
+            f"the repository already has a host named `{label}`",
+            next_step="choose a different name with --writer NAME",
         )
     free = free_label(label, labels)
     only_backs_up: dict[str, int] | None = {} if repository.trust.has_roles and not is_maintainer else None
@@ -73,7 +73,7 @@ def plan_rotation(repository: Repository, state: WriterState, entropy: Entropy) 
     own = repository.trust.writer(state.signing_key().public)
     if own is None or own.revoked is not None:
         raise errors.SigningKeyInvalid(
-            "the repository does not trust the signing key of this host", where=str(state.directory)
+            "the repository does not trust this host's signing key", where=str(state.directory)
         )
     key = SigningKey(entropy(SEED_SIZE))
     old = replace(own, label=f"{own.label[:_KEPT_OF_LABEL]} until trust {repository.trust.number + 1}")

@@ -14,21 +14,21 @@ def trusted_key(repository: Repository, state: WriterState) -> SigningKey:
     writer = repository.trust.writer(key.public)
     if writer is None:
         raise errors.SigningKeyInvalid(
-            "the repository does not trust the signing key of this host",
+            "the repository does not trust this host's signing key",
             where=str(state.directory),
-            why=f"the key {key.public} is not among the valid keys of the repository",
+            why=f"key {key.public} is not one of the repository's trusted keys",
             next_step=advice(
-                "create a trusted key for this host: `backstay admit REPO --root-key KIT`, with the recovery kit as KIT"
+                "create a trusted key for this host with `backstay admit REPO --root-key KIT`, where KIT is the recovery kit"
             ),
         )
     if writer.revoked is not None:
         raise errors.WriterRevoked(
-            f"the signing key of this host ({writer.label}) was revoked, so this host can no longer add backups",
+            f"this host ({writer.label}) can no longer add backups because its signing key was revoked",
             where=str(state.directory),
             why=f"the repository lists the key {key.public} as revoked",
             next_step=advice(
-                "find out why the key was revoked; if this host is safe, create a new key: "
-                "`backstay admit REPO --writer NEW_NAME --root-key KIT`, with the recovery kit as KIT"
+                "find out why the key was revoked; if this host is not compromised, create a new key with `backstay "
+                "admit REPO --writer NEW_NAME --root-key KIT`, where KIT is the recovery kit"
             ),
         )
     return key

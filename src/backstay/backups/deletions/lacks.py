@@ -20,7 +20,10 @@ def deletion_notices(
     earlier = [one for one in here if one.state and (one.revision or revision) < revision]
     for listed in list_deletions(earlier, "", "")[:MOST_SHOWN]:
         at = fragment("--at {}", listed.deletion.state)
-        yield f"this data lacks the deleted {listed.what}; `{at}` is its last state, also for `kube restore`"
+        yield (
+            f"this data does not contain the deleted {listed.what}; use `{at}` to select its last state, here or in "
+            "`kube restore`"
+        )
 
 
 def doubt_about_extra_backup(repository: Repository, point: Manifest, deletions: Sequence[Deletion]) -> str:

@@ -75,7 +75,7 @@ class DeletionWatch:
             deletions = [replace(deletion, needs_backup=False) for deletion in deletions]
             changes = None
         elif deleted := self._not_logged(deleted_between(before, after)):
-            _log.info("deleted since revision %d: %d namespaces or definitions", before.revision, len(deleted))
+            _log.info("deleted since revision %d: %d namespaces or CRDs", before.revision, len(deleted))
             new = list(self._with_contents(client, list(_dated(client, deleted, before.revision, now)), last_backup))
             deletions += self._marked_if_massive(new, last_backup, max_key_loss)
         fall, of_many_keys = (Fall(), []) if changes is None else self._follow_fall(changes, now, max_key_loss)

@@ -53,8 +53,8 @@ class ListedDeletion:
     def subject(self) -> str:
         """Such as `namespace production`."""
         if self.later:
-            return f"definition {self.deletion.name} with {counted(len(self.later), 'other')}"
-        return f"{'namespace' if self.deletion.is_namespace else 'definition'} {self.deletion.name}"
+            return f"CRD {self.deletion.name} and {counted(len(self.later), 'other')}"
+        return f"{'namespace' if self.deletion.is_namespace else 'CRD'} {self.deletion.name}"
 
     @property
     def what(self) -> str:
@@ -68,7 +68,7 @@ class ListedDeletion:
         """Such as `today at 14:07 UTC`."""
         time = as_time(self.deletion.began_by)
         day = "today" if time.date() == now.date() else f"on {day_text(time, now)}"
-        verb = "noticed " if self.deletion.time is None else ""
+        verb = "detected " if self.deletion.time is None else ""
         return f"{verb}{day} at {time:%H:%M} UTC"
 
     def details(self, now: datetime) -> str:
@@ -77,31 +77,31 @@ class ListedDeletion:
         if not all(one.exists_again for one in self.deletions):
             return self._protection(now)
         if all(one.is_back for one in self.deletions):
-            return f"It exists again, but its objects are new ones, which may lack data. {self._protection(now)}"
+            return f"It has been recreated, but its objects are new and may be missing data. {self._protection(now)}"
         lacking = (
-            "perhaps without its objects"
+            "possibly without its objects"
             if deletion.missing is None
-            else f"but lacks {counted(self.missing, 'object')}"
+            else f"but is missing {counted(self.missing, 'object')}"
         )
-        return f"It exists again, {lacking}. {self._protection(now)}"
+        return f"It has been recreated, {lacking}. {self._protection(now)}"
 
     def _protection(self, now: datetime) -> str:
         deletion = self.deletion
         if deletion.was_emptied:
             return "Its objects were deleted first, so their last changes may be missing."
         if deletion.saved is not None and now.timestamp() < deletion.saved.until:
-            return f"Its last state is kept until {day_text(as_time(deletion.saved.until), now)}."
+            return f"It can be restored until {day_text(as_time(deletion.saved.until), now)}."
         if deletion.saved is not None and deletion.is_held:
-            return "Its last state is kept while the backup before it is protected."
+            return "It can be restored for as long as the preceding backup is on hold."
         if not deletion.needs_backup or deletion.is_compacted:
-            return "An earlier backup had it, perhaps without its last changes."
+            return "It exists in an earlier backup, which may not include its last changes."
         if deletion.has_failed and deletion.revision is not None:
             return advice(
-                "Its last state could NOT be saved, and etcd forgets it within minutes. "
-                "Run `backstay snapshot save FILE` now; that file has it at revision {}.",
+                "Its last state could NOT be backed up, and etcd will compact it within minutes. Run `backstay "
+                "snapshot save FILE` now; the snapshot will contain it at revision {}.",
                 deletion.revision,
             )
-        return "etcd keeps its last state for a few minutes; the next run saves it."
+        return "etcd retains its last state for a few minutes, and the next run will back it up."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,8 +130,8 @@ class DeletionSummary:
     def limit(self, now: datetime) -> str:
         """The sentence that says what this answer covers."""
         if self.not_compared:
-            return f"Deleted namespaces may be missing here: {self.not_compared}."
-        return f"Deleted namespaces and definitions are known since {moment_text(self.since, now)} UTC."
+            return f"The list of deleted namespaces may be incomplete: {self.not_compared}."
+        return f"Namespace and CRD deletions have been tracked since {moment_text(self.since, now)} UTC."
 
 
 def list_deletions(
@@ -194,15 +194,20 @@ def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> s
         saved = one.deletion.saved
         lines += [
             f"Deleted: {one.what}, {one.when(now)}. {one.details(now)}",
-            advice("To bring it back, run on {}: `{}`", (saved and saved.host) or host, one.restore),
+            advice("To restore it, run this on {}: `{}`", (saved and saved.host) or host, one.restore),
         ]
         if one.deletion.state and "--at" not in one.choice.option_names:
             lines.append(
-                advice("If it asks for a key there, try it with `{}`.", fragment("--at {}", one.deletion.state))
+                advice(
+                    "If that command asks for a private key, retry with `{}`.", fragment("--at {}", one.deletion.state)
+                )
             )
     if others := listed[MOST_SHOWN:]:
         lines.append(advice("`backstay status -v` shows {} more.", len(others)))
-    lines.append("On another host or day, add --identity with your secret key. If this was intended, do nothing.")
+    lines.append(
+        "To restore from another host or on a later day, add --identity with your private key. If the deletion was "
+        "intentional, no action is needed."
+    )
     return "".join(f"{line}\n" for line in lines)
 
 

@@ -61,11 +61,12 @@ def with_installed(
             return given
         if setting is not None:
             reporter.note(
-                f"backstay.toml replaces `{fragment('{} {}', Command(option), old)}` of the installed units by {setting}"
+                f"`{fragment('{} {}', Command(option), old)}` in the installed units is replaced by {setting} from "
+                "backstay.toml"
             )
             return None
         if old != str(machine.system_state()):
-            reporter.note(f"the units keep `{fragment('{} {}', Command(option), old)}` from the last time")
+            reporter.note(f"the units keep `{fragment('{} {}', Command(option), old)}` from the previous deployment")
         return old
 
     for what, old, new in (

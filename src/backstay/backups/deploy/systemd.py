@@ -43,9 +43,9 @@ _TEMPORARY = (PurePosixPath("/tmp"), PurePosixPath("/var/tmp"))
 """The services share these with the host. With `PrivateTmp=`, a run could not remove the plain data of a killed command."""
 
 _SERVICE = """\
-# Written by `backstay deploy systemd`. Save it below /etc/systemd/system, then
+# Written by `backstay deploy systemd`. Save it in /etc/systemd/system, then run:
 #   systemctl daemon-reload && systemctl enable --now {started}
-# `backstay run --help-all` describes it.
+# See `backstay run --help-all` for details.
 [Unit]
 Description=backstay: {what} of {cluster}
 After=network-online.target
@@ -54,21 +54,21 @@ Wants=network-online.target
 [Service]
 {kind}
 {before}ExecStart={command}
-# Keys of object stores and BACKSTAY_PASSWORD, one VARIABLE=value a line, readable by root alone.
-{variables}# Status 75: another run of this cluster is active.
+# Object storage credentials and BACKSTAY_PASSWORD, one VARIABLE=value per line, readable only by root.
+{variables}# Exit status 75 means that another run for this cluster is in progress.
 SuccessExitStatus=75
 {limit}
 UMask=0077
 Nice=10
 IOSchedulingPriority=7
-# Without free memory, the kernel kills this service before etcd.
+# Under memory pressure, the OOM killer selects this service before etcd.
 OOMScoreAdjust=1000
-# If it kills only the etcd of a drill, the run goes on, and deletes expired backups.
+# If only the drill's etcd process is killed, the run continues and deletes expired backups.
 OOMPolicy=continue
 NoNewPrivileges=true
-# etcd's keys, and the directories of copies and metrics, may belong to another user.
+# The etcd TLS keys and the repository and metrics directories may be owned by another user.
 CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_DAC_READ_SEARCH
-# PrivateDevices= would need room in /tmp, and a run must start on a full disk to report it.
+# PrivateDevices= requires space in /tmp, but a run must be able to start and report a full disk.
 DevicePolicy=closed
 SystemCallFilter=~@raw-io
 ProtectSystem={protection}
@@ -89,7 +89,7 @@ SystemCallArchitectures=native
 
 _ALERT_SERVICE = """\
 # Written by `backstay deploy systemd`.
-# Sends an alert if a run could not start, or was killed. It has no sandbox, because the sandbox may be what has failed.
+# Sends an alert if a run failed to start or was killed. This unit is not sandboxed because the sandbox may be the cause.
 [Unit]
 Description=backstay: reports that {what} of {cluster} has failed
 
@@ -111,9 +111,9 @@ WantedBy=multi-user.target
 """
 
 _ADVICE = """\
-# Maintenance signs with its own key if each repository trusts one. You create it with the root key from the safe:
+# Maintenance uses a separate signing key if every repository trusts one. Create it with the recovery kit:
 #   backstay admit REPO --maintainer --root-key KIT --state-dir {state}
-#   backstay maintainers REPO HOST-maintainer --root-key KIT       then the agents only back up
+#   backstay maintainers REPO HOST-maintainer --root-key KIT       restricts the agents to taking backups
 """
 
 _TIMER = """\
@@ -124,7 +124,7 @@ Description=backstay: checks whether {what} of {cluster} is due
 [Timer]
 OnCalendar={calendar}
 AccuracySec=1s
-# After the machine was off, a missed run starts at once.
+# Start immediately if a run was missed while the machine was off.
 Persistent=true
 
 [Install]

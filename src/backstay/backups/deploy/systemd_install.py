@@ -44,10 +44,10 @@ def changed_units(units: Mapping[str, str], directory: Path, state: Path) -> lis
     ]
     if others:
         raise errors.TargetExists(
-            f"the directory already contains systemd units, and {len(others)} of them would have to change",
+            f"the directory already contains systemd units, and {len(others)} of them would be modified",
             where=", ".join(map(str, others)),
-            next_step="move these units to another directory, and run this command again; if somebody has "
-            "edited the old units, repeat those edits in the new ones",
+            next_step="move these units to another directory and run this command again; if the old units were "
+            "edited manually, reapply those edits to the new ones",
         )
     return changed
 
@@ -81,11 +81,11 @@ def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
         link.symlink_to(file)
     except OSError as problem:
         reporter.note(
-            f"cannot create the link from {link} to {file} ({problem.strerror}). If you run `status`, `doctor` or `recover` in "
-            f"another directory, add `{fragment('--config {}', file)}`"
+            f"cannot create a symlink from {link} to {file} ({problem.strerror}). When you run `status`, `doctor` or "
+            f"`recover` from another directory, add `{fragment('--config {}', file)}`"
         )
     else:
-        reporter.note(f"{link} is now a link to {file}, so backstay finds this configuration from any directory")
+        reporter.note(f"linked {link} to {file} so that backstay finds this configuration from any directory")
 
 
 def enabled_units(units: Mapping[str, str]) -> list[str]:
@@ -112,7 +112,7 @@ def start(service: str, enabled: Sequence[str], systemd: Systemd, replaced: Sequ
             systemd.restart(unit)
     if failure is not None and not has_warnings:
         raise errors.FirstBackupFailed(
-            "the units are installed, but the first backup failed",
+            "the units were installed, but the first backup failed",
             where=service,
             why="\n".join(printed[-_SHOWN:]) or failure.why,
         ) from failure

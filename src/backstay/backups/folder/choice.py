@@ -74,10 +74,10 @@ def read_wanted(text: str, now: datetime) -> Wanted:
         raise errors.Usage(f"`{text}` is not a valid time", why=str(problem)) from problem
     if span is None:
         raise errors.Usage(
-            f"`{text}` does not name a file in a folder of snapshots",
+            f"`{text}` does not identify a file in a snapshot directory",
             where="--at",
-            next_step="write `latest`, `latest~1` for the second newest file, a revision, `yesterday`, or a time such as "
-            "2026-11-25T00:10",
+            next_step="specify `latest`, `latest~1` for the second most recent file, a revision, `yesterday`, or a "
+            "time such as 2026-11-25T00:10",
         )
     return Wanted(text, span)
 
@@ -90,9 +90,9 @@ def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: st
     if not found.clusters:
         _refuse_unreadable(found.files, None)
         raise errors.PointNotFound(
-            f"`{folder}` has no good snapshot",
+            f"`{folder}` does not contain a valid snapshot",
             where=folder,
-            next_step=f"`{suggest(OWN, 'backstay verify {}', folder)}` says what is wrong with each file",
+            next_step=f"run `{suggest(OWN, 'backstay verify {}', folder)}` to see what is wrong with each file",
         )
     cluster = _chosen_cluster(found, folder, cluster_name)
     fitting = _oldest_first([file for file in found.files_of(cluster) if wanted.fits(file)], cluster, folder)
@@ -122,14 +122,17 @@ def doubts(found: Survey, cluster: Cluster) -> Iterator[str]:
     highest = max(reversed(dated), key=_revision, default=None)
     if highest is not None and _revision(highest) > _revision(dated[-1]):
         yield (
-            f"{dated[-1].path.name} has revision {dated[-1].revision}, but the older {highest.path.name} has revision "
-            f"{highest.revision}: the cluster was restored or emptied, or a name has the wrong date"
+            f"{dated[-1].path.name} is at revision {dated[-1].revision}, but the older {highest.path.name} is at "
+            f"revision {highest.revision}; either the cluster was restored or wiped, or a file name has the wrong date"
         )
     elif cluster.forks:
         older, newer = sorted((files[path] for path in cluster.forks[0]), key=lambda file: file.time)
-        yield f"{newer.path.name} does not continue {older.path.name}: the cluster was probably restored between them"
+        yield (
+            f"the revision history of {newer.path.name} does not follow on from {older.path.name}; the cluster was "
+            "probably restored in between"
+        )
     if cluster.has_unproven_file and len(dated) < len(files):
-        yield "files without a date are ordered by revision, but their data cannot prove that no restore lies between them"
+        yield "undated files are ordered by revision, which may be wrong if the cluster was restored between them"
 
 
 def _dated(files: Sequence[SnapshotFile]) -> list[SnapshotFile]:
@@ -148,15 +151,19 @@ def _chosen_cluster(found: Survey, folder: str, name: str) -> Cluster:
     if not name and (not others or _are_strays(found, largest, others)):
         return largest
     described = "\n".join(
-        f"{cluster.name}: {counted(len(cluster.files), 'good file')}, such as {found.files_of(cluster)[-1].path}"
+        f"{cluster.name}: {counted(len(cluster.files), 'valid file')}, such as {found.files_of(cluster)[-1].path}"
         for cluster in found.clusters[:_MOST_NAMED]
     )
-    what = f"has no snapshot of a cluster `{name}`" if name else f"has snapshots of {len(found.clusters)} clusters"
+    what = (
+        f"does not contain a snapshot of cluster `{name}`"
+        if name
+        else f"contains snapshots of {len(found.clusters)} clusters"
+    )
     raise errors.Usage(
         f"`{folder}` {what}",
         why=described,
-        next_step=f"specify one file instead of the folder; `{suggest(OWN, 'backstay list {}', folder)}` shows the cluster "
-        "of each file",
+        next_step=f"specify a file instead of the directory; `{suggest(OWN, 'backstay list {}', folder)}` shows which "
+        "cluster each file belongs to",
     )
 
 
@@ -174,10 +181,11 @@ def _oldest_first(files: Sequence[SnapshotFile], cluster: Cluster, folder: str) 
     if unclear and len(files) > 1 and cluster.forks:
         one, other = cluster.forks[0]
         raise errors.Usage(
-            f"backstay cannot tell which snapshot in `{folder}` is the newest",
-            why=f"the name {unclear[-1].path.name} has no clear date, and revisions do not show the order: {one.name} and "
-            f"{other.name} have different histories, as after a restore",
-            next_step=f"specify one file instead of the folder; `{suggest(OWN, 'backstay list {}', folder)}` shows them",
+            f"cannot determine the latest snapshot in `{folder}`",
+            why=f"the name {unclear[-1].path.name} does not contain an unambiguous date, and the files cannot be "
+            f"ordered by revision because the histories of {one.name} and {other.name} have diverged, as happens "
+            "after a restore",
+            next_step=f"specify a file instead of the directory; `{suggest(OWN, 'backstay list {}', folder)}` lists the files",
         )
     for file in undated:
         earlier = [place for place, other in enumerate(ordered, 1) if _revision(other) <= _revision(file)]
@@ -189,7 +197,11 @@ def _refuse_unreadable(files: Sequence[SnapshotFile], instead: SnapshotFile | No
     file = next((file for file in reversed(files) if file.outcome is Outcome.UNREADABLE), None)
     if file is None:
         return
-    step = file.error.next_step if file.error is not None else "run the command as a user who may read it, or with sudo"
+    step = (
+        file.error.next_step
+        if file.error is not None
+        else "run the command with sudo or as a user who can read the file"
+    )
     raise (file.error.restated if file.error is not None else errors.SourceUnreadable)(
         f"`{file.path}` may be the snapshot that you need, but it cannot be read",
         why=file.why,
@@ -200,15 +212,15 @@ def _refuse_unreadable(files: Sequence[SnapshotFile], instead: SnapshotFile | No
 def _not_found(found: Survey, cluster: Cluster, folder: str, wanted: Wanted) -> errors.BackstayError:
     files = found.files_of(cluster)
     reasons = [
-        f"{file.path.name} is {file.outcome.value if not file.is_usable else 'of another cluster'}"
+        f"{file.path.name} is {file.outcome.value if not file.is_usable else 'from a different cluster'}"
         for file in found.files
         if wanted.span is not None and wanted.span.length and wanted.fits(file)
     ][-_MOST_NAMED:]
     if (end := wanted.end) is not None:
         near = [*[file for file in files if file.time < end][-1:], *[file for file in files if file.time >= end][:1]]
-        reasons.append(f"nearest: {', '.join(f'{file.path} of {file.time:%Y-%m-%dT%H:%M:%S}Z' for file in near)}")
+        reasons.append(f"nearest: {', '.join(f'{file.path} from {file.time:%Y-%m-%dT%H:%M:%S}Z' for file in near)}")
     return errors.PointNotFound(
-        f"`{folder}` has no good snapshot for `{wanted.text}`",
+        f"`{folder}` does not contain a valid snapshot matching `{wanted.text}`",
         why="; ".join(reasons),
-        next_step=f"specify one file instead of the folder; `{suggest(OWN, 'backstay list {}', folder)}` shows them",
+        next_step=f"specify a file instead of the directory; `{suggest(OWN, 'backstay list {}', folder)}` lists the files",
     )

@@ -242,12 +242,12 @@ def _judge(path: Path, size: int, changed: float, beginning: Callable[[], Glance
     may_be_one = is_named or _is_named_like_snapshot(path)
     if not is_named and is_unfinished(path.name):
         kind = FileRole.UNFINISHED if may_be_one else FileRole.BESIDE
-        return Candidate(path, kind, size, changed, why="its writer has not completed it")
+        return Candidate(path, kind, size, changed, why="it was not completely written")
     if not size:
         return Candidate(path, FileRole.BAD if may_be_one else FileRole.BESIDE, 0, changed, why="it is empty")
     seen = beginning()
     if seen.is_snapshot is None and not seen.packed and not may_be_one:
-        return Candidate(path, FileRole.BESIDE, size, changed, why="it is of an unknown kind")
+        return Candidate(path, FileRole.BESIDE, size, changed, why="its file type is not recognised")
     if seen.is_snapshot is not False:
         return Candidate(path, FileRole.BACKUP, size, changed, seen.packed)
     is_bad = is_named or is_increment(path.name) or _has_snapshot_suffix(path)

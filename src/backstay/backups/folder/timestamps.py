@@ -205,7 +205,7 @@ def _chosen(candidates: Sequence[date], text: str, changed: date, order: DateOrd
     near = [day for day in days if abs(day - changed) <= timedelta(days=1)]
     if len(near) == 1:
         return near[0]
-    raise UnclearDate(f"`{text}` may be {' or '.join(day.isoformat() for day in days)}")
+    raise UnclearDate(f"`{text}` could mean {' or '.join(day.isoformat() for day in days)}")
 
 
 def _moment(day: date, clock: re.Match[str], zone: tzinfo) -> datetime | None:

@@ -130,7 +130,12 @@ def _held(destination: Destination, blob: Blob, *, has_record: bool) -> Held:
     assert parsed is not None
     if not has_record:
         if destination.directory is None or not parsed.is_bare:
-            return Held(BackupFile(blob.name, parsed.saved, good=False, ours=False), None, "it has no .json", False)
+            return Held(
+                BackupFile(blob.name, parsed.saved, good=False, ours=False),
+                None,
+                "its .json metadata file is missing",
+                False,
+            )
         found = _verified(destination.directory / blob.name, BackupFile(blob.name, parsed.saved, good=True, ours=False))
         return replace(found, has_record=False)
     content = _fetched(destination, record_name(blob.name))
@@ -209,8 +214,12 @@ def _fetched(destination: Destination, name: str) -> bytes:
 
 def _misfit(record: BackupRecord, blob: Blob) -> str:
     if record.file != blob.name:
-        return f"its .json is about `{record.file}`"
-    return "" if record.size == blob.size else f"it has {blob.size} bytes, its .json says {record.size}"
+        return f"its .json metadata file describes `{record.file}`"
+    return (
+        ""
+        if record.size == blob.size
+        else f"its size is {blob.size} bytes, but its .json metadata file records {record.size}"
+    )
 
 
 def _verified(path: Path, file: BackupFile) -> Held:
@@ -219,9 +228,9 @@ def _verified(path: Path, file: BackupFile) -> Held:
         with opened.open_file(path) as store:
             verification = verify(store)
     except errors.BackstayError as problem:
-        return Held(replace(file, good=False), None, f"its verification failed: {problem}")
+        return Held(replace(file, good=False), None, f"it failed verification: {problem}")
     if verification.reached < Level.COHERENT:
-        return Held(replace(file, good=False), None, "its verification failed")
+        return Held(replace(file, good=False), None, "it failed verification")
     return Held(replace(file, revision=verification.inspection.current_revision), None)
 
 
@@ -242,10 +251,10 @@ def _flaw_of_file(store: BlobStore, record: BackupRecord | CompanionsRecord) -> 
             digest.update(chunk)
             size += len(chunk)
     except errors.BlobNotFound:
-        return "it is gone"
+        return "it no longer exists"
     if size != record.size:
-        return f"{size} bytes arrived, its .json says {record.size}"
-    return "" if digest.hexdigest() == record.sha256 else "its SHA-256 differs from that in its .json"
+        return f"{size} bytes were read, but its .json metadata file records {record.size}"
+    return "" if digest.hexdigest() == record.sha256 else "its SHA-256 checksum does not match its .json metadata file"
 
 
 def deliver(
@@ -270,14 +279,14 @@ def deliver(
     try:
         flaw = _flaw_on_arrival(store, record, reads_back=reads_back)
     except errors.BackstayError as problem:
-        what = f"`{record.file}` was sent and exists, but could not be read back"
+        what = f"`{record.file}` was uploaded and exists, but could not be read back"
         raise problem.restated(what, where=store.location, why=problem.why or problem.what) from problem
     if flaw:
         with contextlib.suppress(errors.BackstayError):
             store.delete(record.file)
             store.delete(beside)
         raise errors.StorageBrokenOff(
-            f"the uploaded backup `{record.file}` was incomplete or damaged, and was deleted",
+            f"the uploaded backup `{record.file}` was incomplete or corrupt and has been deleted",
             where=store.location,
             why=flaw,
         )
@@ -295,5 +304,5 @@ def _may_be_there(store: BlobStore, record: BackupRecord, problem: BaseException
 
 def _flaw_on_arrival(store: BlobStore, record: BackupRecord, *, reads_back: bool) -> str:
     arrived = store.stat(record.file).size
-    flaw = "" if arrived == record.size else f"{arrived} of {record.size} bytes arrived"
+    flaw = "" if arrived == record.size else f"{arrived} of {record.size} bytes were stored"
     return flaw_of_bytes(store, record) if not flaw and reads_back else flaw

@@ -61,7 +61,12 @@ def gap_findings(
     findings = forgetful_findings(name, stored_backups(certain))
     before = files_before_gaps(holdings, cluster, remembered)
     gaps = (
-        Gap(last, source=last.id, release=f"create the empty file {last.id}{RELEASE_SUFFIX} beside it", is_plain=True)
+        Gap(
+            last,
+            source=last.id,
+            release=f"create an empty file named {last.id}{RELEASE_SUFFIX} next to it",
+            is_plain=True,
+        )
         for last in backups
         if last.id in before
     )

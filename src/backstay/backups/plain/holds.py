@@ -116,14 +116,14 @@ def _is_of(destination: Destination, backup: str, cluster: Origin) -> bool:
 
 
 def _open_hold(destination: Destination, backup: str, hold: HoldFile, kept: KeptBackup | None) -> OpenHold:
-    what = BreakKind.KEYS_LOST.value if hold.is_suspicion else "etcd was emptied, restored or reverted"
+    what = BreakKind.KEYS_LOST.value if hold.is_suspicion else "etcd was wiped, restored or reverted"
     return OpenHold(
         backup=backup,
         source=address_of(destination, backup),
-        evidence=f"the backup {backup} is held: after this backup, {what}",
+        evidence=f"backup {backup} is on hold: after it was taken, {what}",
         is_suspicion=hold.is_suspicion,
         has_most_keys_back=hold.has_most_keys_back,
-        removal=f"delete the file {backup}{HOLD_SUFFIX} beside the backup",
+        removal=f"delete the file {backup}{HOLD_SUFFIX} next to the backup",
         kept=kept,
     )
 

@@ -142,20 +142,20 @@ def decode_record(data: bytes) -> BackupRecord | str:
     """Decode the record in `data`. If the record is not valid, returns the reason as text."""
     value = _decoded(data)
     if value is None:
-        return "its .json is not JSON"
+        return "its .json metadata file is not valid JSON"
     ours = _ours(value)
     if ours is None:
-        return "its .json does not say that backstay verified it"
+        return "its .json metadata file does not record a verification by backstay"
     if ours.get("format") != _FORMAT:
-        return f"its .json has a format that is not known: {str(ours.get('format'))[:20]!r}"
+        return f"its .json metadata file has an unknown format: {str(ours.get('format'))[:20]!r}"
     if ours.get("verified") not in _ENOUGH:
-        return "its .json does not say that it was verified"
+        return "its .json metadata file does not record a verification"
     size, revision, saved = _count(ours.get("size")), _count(value.get("revision")), _time(ours.get("saved"))
     file, sha256 = ours.get("file"), ours.get("sha256")
     if not isinstance(file, str) or size is None or revision is None or saved is None:
-        return "its .json lacks file, size, revision or time"
+        return "its .json metadata file is missing the file name, size, revision or time"
     if not isinstance(sha256, str) or _SHA256.fullmatch(sha256) is None:
-        return "its .json has no SHA-256"
+        return "its .json metadata file does not contain a SHA-256 checksum"
     companions = None
     if isinstance(files := ours.get("companions"), Mapping):
         companions = CompanionsRecord(

@@ -94,13 +94,13 @@ def rotate(
         ) as report,
     ):
         if report.size < options.min_size:
-            why = f"the snapshot has {report.size} bytes, and --min-size requires {options.min_size} bytes"
+            why = f"the snapshot is {report.size} bytes, but --min-size requires at least {options.min_size} bytes"
             raise errors.SnapshotInvalid(
-                "the snapshot is too small, so backstay did not keep it",
+                "the snapshot was discarded because it is too small",
                 where=report.endpoint,
                 why=why,
-                next_step="check that --endpoints names the right cluster; if the cluster really has so little data, lower "
-                "--min-size",
+                next_step="check that --endpoints points to the correct cluster; if the cluster really is this "
+                "small, lower --min-size",
             )
         parcel = pack(report, sealed, saved_at, options.sealing, progress=progress)
         with open_file(report.path) as store:

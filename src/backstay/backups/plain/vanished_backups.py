@@ -14,5 +14,5 @@ def vanished_findings(subject: str, names: Collection[str], host: LastBackups | 
     """
     if names or host is None or not host.read():
         return ()
-    remedy = "check whether the disk or share of this directory is mounted"
-    return (POINTS_VANISHED.at(subject, "all earlier backups are gone", remedy=remedy),)
+    remedy = "check that the disk or network share for this directory is mounted"
+    return (POINTS_VANISHED.at(subject, "all earlier backups are missing", remedy=remedy),)

@@ -36,7 +36,7 @@ _UNKNOWN_HASH = "0" * 64
 
 def replace_files(store: BlobStore, plan: RepairPlan, progress: Progress) -> None:
     """Replace the damaged files that have a replacement. Needs no key. Raises the errors of the storages."""
-    progress.begin("replacing damaged files", None)
+    progress.begin("replacing corrupt files", None)
     # Manifests come last, so that no backup is listed before its files exist.
     for name in sorted(plan.copy, key=lambda name: (name.startswith(object_names.MANIFESTS), name)):
         source = plan.copy[name]
@@ -55,9 +55,9 @@ def _replace(store: BlobStore, name: str, content: Content, sha256: str | None) 
     size = store.put(name, content, create_only=False)
     if stored_sha256(store, name) != sha256:
         raise errors.ObjectDamaged(
-            f"`{name}` is still damaged after it was replaced",
+            f"`{name}` is still corrupt after being replaced",
             where=store.location,
-            next_step="check the disks and the log of the storage, then run the command again",
+            next_step="check the disks and logs of the storage server, then run the command again",
         )
     return size
 

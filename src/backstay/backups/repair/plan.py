@@ -111,7 +111,7 @@ def plan_repair(
 
     files = _Files(view, copies, progress)
     runs = {run for point in catalogue.points for run in _possible_runs(point)}
-    progress.begin("reading every file", sum(run.size for run in runs if run.name in files.sizes))
+    progress.begin("reading all files", sum(run.size for run in runs if run.name in files.sizes))
     for point in catalogue.points:
         files.check_runs(point)
     bring_back = _found_again(repository, catalogue, files)

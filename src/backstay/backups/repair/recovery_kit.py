@@ -35,14 +35,14 @@ def open_remains(
     """
     view = OverlayStore(store)
     overlay_documents(view, list(filter(None, [state.root_documents()])), ROOT_DOCUMENTS, repository_id)
-    unchecked = [f"`{name}` is lost, so this host's copy of it was used" for name in view.sources]
+    unchecked = [f"`{name}` is missing, so this host's local copy was used" for name in view.sources]
     trust = _newest_trust(view, repository_id, tuple(roots))
     if trust is None:
         trust = _assumed_trust(view, repository_id)
         keys = ", ".join(writer.key[:16] for writer in trust.writers)
         unchecked.append(
-            "the list of trusted hosts is lost, so backstay could NOT check who made the backups: a revoked host, or anybody "
-            f"who can write to the storage, could have forged them (they are signed with these keys: {keys})"
+            "the list of trusted hosts is missing, so the origin of the backups could NOT be verified; they could "
+            f"have been forged by a revoked host or by anyone with write access to the storage (signing keys: {keys})"
         )
     description = _description(view, repository_id, tuple(roots), trust, is_sealed=bool(identities))
     repository = Repository(view, description, trust, identities, KeyServices({}))
@@ -51,10 +51,10 @@ def open_remains(
     gaps = _older_gaps(repository, lost_manifests(repository, seen))
     repository.losses = written_off(repository) | Losses(manifests=gaps)
     state.require_seen(repository)
-    unchecked += [f"the signed list of backups lacks `{gap}`" for gap in gaps]
+    unchecked += [f"`{gap}` is missing from the signed list of backups" for gap in gaps]
     unchecked.append(
-        "files of this repository were deleted or damaged, perhaps by a lifecycle rule, so backstay could not check "
-        "whether newer backups, or revocations of keys, are gone too"
+        "files in this repository were deleted or corrupted, possibly by a lifecycle rule, so backstay could not "
+        "check whether newer backups or key revocations are also missing"
     )
     repository.unchecked = tuple(unchecked)
     return repository
@@ -83,9 +83,9 @@ def _description(
     require_description(trust, data)
     if set(roots).isdisjoint((*description.root, trust.root)):
         raise errors.SigningKeyInvalid(
-            "the recovery kit belongs to another repository",
+            "the recovery kit belongs to a different repository",
             where=store.location,
-            next_step="give the recovery kit of this repository with --identity FILE",
+            next_step="specify this repository's recovery kit with --identity FILE",
         )
     return description
 
@@ -118,7 +118,7 @@ def _assumed_trust(store: BlobStore, repository_id: str) -> Trust:
                 data = read_all(store, blob.name, limit_bytes=LARGEST_DOCUMENT)
                 manifests.append(decode_manifest(data, *position, repository_id, sha256_text(data)))
     if not manifests:
-        raise errors.PointNotFound("no backup is left at this location", where=store.location)
+        raise errors.PointNotFound("no backups remain at this location", where=store.location)
     keys = sorted({manifest.writer for manifest in manifests})
     return Trust(
         number=max(manifest.trust for manifest in manifests),

@@ -161,11 +161,11 @@ def _check(path: Path, *, with_digest: bool) -> tuple[str, int | None]:
             return "", None
         with open_file(path) as store:
             if store.database.missing_bytes:
-                return f"{store.database.missing_bytes} bytes are missing: the copy was cut short", None
+                return f"the file is truncated: {store.database.missing_bytes} bytes are missing", None
             if store.trailer is None:
-                return "it has no SHA-256 at its end", None
+                return "it does not have a trailing SHA-256 checksum", None
             if with_digest and _digest(store.place, store.content_size) != store.trailer:
-                return "its SHA-256 does not fit: it changed after it was saved", None
+                return "its SHA-256 checksum does not match, so it was modified after it was saved", None
             return "", store.revision
     except BackstayError as problem:
         return problem.what, None

@@ -33,7 +33,8 @@ def require_companions(point: PointReader, directory: Path) -> tuple[Companion, 
     listing = companions_of(point)
     if listing is None:
         raise errors.CompanionsMissing(
-            "this backup has only the data of etcd, and no files of the control plane", where=point.manifest.where
+            "this backup contains only etcd data and does not include the control-plane files",
+            where=point.manifest.where,
         )
     return listing.files
 

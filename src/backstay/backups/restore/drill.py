@@ -113,7 +113,7 @@ def drill(options: DrillOptions, *, disk: Disk, clock: Clock, progress: Progress
         if problem.kind not in _CHECKS:
             raise
         found = "different" if isinstance(problem, errors.TrailerMismatch) else problem.why or problem.what
-        failed = ServerAnswer(_CHECKS[problem.kind], "as it was saved", found)
+        failed = ServerAnswer(_CHECKS[problem.kind], "the original value", found)
         return DrillReport(
             shown(options.source), began, False, "listed", 0, 0, {}, "", tuple(watch.phases), watch.total, (failed,), (),
             options.members,
@@ -127,7 +127,7 @@ _CHECKS = {
     errors.SnapshotInvalid.kind: "pages and records of the file",
     errors.FormatInvalid.kind: "the format of the file",
     errors.RestoreUnproven.kind: "the restored database",
-    errors.MembersDisagree.kind: "the members compared with each other",
+    errors.MembersDisagree.kind: "consistency between members",
 }
 """The checks before a server is started, by the error that each one raises."""
 
@@ -148,20 +148,21 @@ def _drill(
         notes: tuple[str, ...] = ()
         recorded = _recorded(options.source, source_hash) if source_hash is not None else ()
         if not all(answer.agrees for answer in recorded):
-            notes = ("no etcd was started, because the file differs from the backup that was saved",)
+            notes = ("etcd was not started because the restored file differs from the original backup",)
         elif options.program is not None and options.members > 1:
             comparisons, notes = _ask_several(options, scratch, result, resources, disk, clock, progress, watch)
         elif options.program is not None:
-            progress.begin("asking a real etcd", None)
+            progress.begin("testing with a real etcd", None)
             comparisons, notes = _ask(options, data_dir, scratch, result, resources, clock, watch)
         else:
             notes = (
-                "no etcd program was found on the PATH, among the processes, or in a trusted image (only root can read "
-                "images), so the restored file was verified (structure, records, HashKV), but not drilled",
-                f"to get an etcd, {HOW_TO_GET_ETCD}",
+                "no etcd binary was found in PATH, in running processes or in a trusted container image (reading "
+                "images requires root), so the restored file was verified (structure, records and HashKV) but not "
+                "tested with etcd",
+                f"to install etcd, {HOW_TO_GET_ETCD}",
             )
     if plan.encrypted_with:
-        notes += (encryption_notice(plan.encrypted_with), "the drill did not test whether you still have the key file")
+        notes += (encryption_notice(plan.encrypted_with), "the drill did not check that you still have the key file")
     passed = all(answer.agrees for answer in (*recorded, *comparisons))
     answered = any(comparison.answered is not None for comparison in comparisons)
     if passed and answered and options.program is not None and options.state_directory is not None:
@@ -200,8 +201,8 @@ def _require_memory(keys: int) -> None:
     available = available_memory()
     if 0 < available < needed:
         raise errors.MemoryExhausted(
-            "there is too little memory for the etcd of a drill",
-            why=f"about {size_text(needed)} are needed, and {size_text(available)} are available",
+            "not enough memory to start etcd for the drill",
+            why=f"about {size_text(needed)} is required, but only {size_text(available)} is available",
             next_step=MORE_MEMORY,
         )
 
@@ -226,7 +227,7 @@ def _recorded(source: Path, found: HashKV) -> tuple[ServerAnswer, ...]:
     if saved is None:
         return ()
     predicted, answered = (f"{value} at revision {at}" for value, at in (saved, (found.hash, found.revision)))
-    return (ServerAnswer("HashKV of the file, compared with its .json", predicted, answered),)
+    return (ServerAnswer("HashKV of the file, compared with its .json metadata", predicted, answered),)
 
 
 def _server(options: DrillOptions) -> str:
@@ -276,7 +277,7 @@ def _ask(
                 answered = ask(client, result, resources)
         except (errors.PermissionDenied, errors.AuthenticationFailed) as problem:
             return unasked(result, resources), (
-                f"the server requires a user ({problem.why or problem.what}): specify --user to compare its content",
+                f"the server requires authentication ({problem.why or problem.what}); specify --user to compare its data",
             )
     hash_kv, keys, *by_resource = answered
     return (hash_kv, keys, *(answer for answer in by_resource if not answer.agrees)), ()

@@ -105,7 +105,7 @@ def finding_of(report: DrillReport, subject: str) -> Finding | None:
         )
         return POINT_NOT_DRILLED.at(subject, differing)
     if report.level != DRILLED:
-        return DRILL_INCOMPLETE.at(subject, "; ".join(report.notes) or "no etcd was started")
+        return DRILL_INCOMPLETE.at(subject, "; ".join(report.notes) or "etcd was not started")
     return None
 
 

@@ -21,11 +21,11 @@ WRITE_BYTES_PER_SECOND = 85_000_000
 """Speed of sorting, writing and reading back the file. Measured on the same machine."""
 
 NOT_IN_ETCD = (
-    "the contents of volumes",
+    "the contents of persistent volumes",
     "container images",
     "logs, metrics and traces",
-    "data on the disks of nodes (emptyDir, hostPath, caches)",
-    "certificates, keys and manifests of the control plane (`companions` in backstay.toml adds them)",
+    "node-local data (emptyDir, hostPath, caches)",
+    "control-plane certificates, keys and manifests (set `companions` in backstay.toml to include them)",
     "resources outside the cluster: load balancers, DNS, cloud disks and identities",
 )
 """Things that no backup of an etcd contains."""

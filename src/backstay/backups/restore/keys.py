@@ -172,11 +172,12 @@ def _require_keys(source: Source, selection: Selection, at: Revision) -> None:
     if next(source.keys(selection, at, sizes=False), None) is None:
         name = key_text(selection.prefix)
         raise errors.KeyNotFound(
-            f"the source has no key {name if selection.pattern else f'that begins with {name}'}, so nothing was written",
+            "nothing was written because the source does not contain a key "
+            f"{name if selection.pattern else f'with the prefix {name}'}",
             where=f"revision {at or source.revision}",
             next_step=advice(
-                "check the name with `backstay keys SOURCE --deleted`; if it is right, choose an older backup, or an older "
-                "revision with --revision"
+                "check the key name with `backstay keys SOURCE --deleted`; if it is correct, choose an older backup, "
+                "or an older revision with --revision"
             ),
         )
 
@@ -185,14 +186,15 @@ def _require_foreign_to_kubernetes(item: KeyValue) -> None:
     is_of_kubernetes = item.key == COMPACTION_KEY or item.key.startswith(_KUBERNETES)
     if item.value.startswith(_ENCRYPTED) and not is_of_kubernetes:
         raise errors.KubernetesKey(
-            f"the value of {key_text(item.key)} is encrypted, so nothing was written",
+            f"nothing was written because the value of {key_text(item.key)} is encrypted",
             next_step=advice(
-                "if `backstay serve` encrypted it, add --encryption-config with the key file of the store; "
-                "if an API server encrypted it, restore the object with `backstay kube restore SOURCE TYPE/NAME`"
+                "if it was encrypted by `backstay serve`, add --encryption-config with the server's key file; if it "
+                "was encrypted by an API server, restore the object with `backstay kube restore SOURCE TYPE/NAME`"
             ),
         )
     if is_of_kubernetes or item.value.startswith(_PROTOBUF):
         raise errors.KubernetesKey(
-            f"the key {key_text(item.key)} belongs to Kubernetes, so nothing was written",
-            next_step=f"restore objects through the API server: `{suggest(OWN, 'backstay kube restore SOURCE TYPE/NAME')}`",
+            f"nothing was written because the key {key_text(item.key)} is managed by Kubernetes",
+            next_step="restore Kubernetes objects through the API server with "
+            f"`{suggest(OWN, 'backstay kube restore SOURCE TYPE/NAME')}`",
         )

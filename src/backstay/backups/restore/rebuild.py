@@ -72,7 +72,7 @@ def rebuild(
     is_promised = at == facts.revision and not point.manifest.is_state_only
     is_verification = isinstance(point, VerifyingReader)
     read = (run.size for run in point.manifest.runs if run.kind is not ObjectClass.COMPANIONS)
-    progress.begin("reading runs", sum(read))
+    progress.begin("reading backup data", sum(read))
     with ExitStack() as stack:
         with point.watched(progress.advance):
             found = None
@@ -81,7 +81,7 @@ def rebuild(
                 is_digested = point.has_digest and (not is_promised or is_verification)
                 found = sorted_point(point, at, spill, entropy, SilentProgress(), stack, is_digested=is_digested)
             records, leases = found or _sorted(point, at, spill, entropy, stack)
-        progress.begin("building the file", facts.file.size)
+        progress.begin("building the database file", facts.file.size)
         built = build_canonical(
             _entries_at(point, at, leases),
             records,
@@ -168,7 +168,7 @@ def _compare(point: PointReader, built: CanonicalFile, hash_kv: int) -> None:
     ):
         if got != wanted:
             raise errors.PointUnproven(
-                f"the file restored from the backup {point.manifest.id} differs from the original",
+                f"the file restored from backup {point.manifest.id} differs from the original",
                 where=point.manifest.where,
                 why=f"its {what} is {got} instead of {wanted}",
             )

@@ -29,7 +29,7 @@ lazy from backstay.repository.archive.index import is_log
 lazy from backstay.repository.points.reader import VerifyingReader
 lazy from backstay.repository.record.events import record
 
-NO_KEY = "this host has no signing key"
+NO_KEY = "this host does not have a signing key"
 
 type Drill = Callable[[VerifyingReader], DrillReport]
 
@@ -72,11 +72,7 @@ def verify(
     ]
     if unused and not catalogue.damage:
         total = sum(listed[name] for name in unused)
-        found.append(
-            OBJECTS_UNUSED.at(
-                "repository", f"number of unused files: {len(unused)}; size of these files: {total} bytes"
-            )
-        )
+        found.append(OBJECTS_UNUSED.at("repository", f"unreferenced files: {len(unused)} ({total} bytes in total)"))
     verified = []
     for point in points:
         with contextlib.ExitStack() as stack:

@@ -154,7 +154,7 @@ class PointVerifier:
         parts: list[RunReference | SlotReference] = [*manifest.runs, *needed_slots(self._repository, manifest)]
         return [
             RUN_MISSING.at(
-                part.name, "does not exist" if size is None else f"has {size} bytes instead of {part.size} bytes"
+                part.name, "does not exist" if size is None else f"is {size} bytes instead of {part.size} bytes"
             )
             for part in parts
             if (size := self.listed.get(part.name)) != part.size
@@ -177,7 +177,7 @@ class PointVerifier:
             return None
         if sha256 is None:
             return RUN_MISSING.at(file.name, "does not exist")
-        return RUN_CHANGED.at(file.name, f"its SHA-256 is {sha256}")
+        return RUN_CHANGED.at(file.name, f"its SHA-256 checksum is {sha256}")
 
     def _check_authentic(self, manifest: Manifest) -> list[Finding]:
         # The signature of the manifest and its place in the chain were checked when the catalogue was read.

@@ -32,7 +32,9 @@ def confirm_marks(state: Path, confirmations: Iterable[str]) -> None:
             directory.mkdir(mode=0o700, exist_ok=True)
         except OSError as problem:
             raise errors.StateUnusable(
-                "this host cannot remember the deletion", where=str(directory), why=problem.strerror or str(problem)
+                "the deletion could not be recorded on this host",
+                where=str(directory),
+                why=problem.strerror or str(problem),
             ) from problem
         for name in names:
             with suppress(errors.TargetExists):

@@ -64,5 +64,5 @@ def _decode(data: bytes) -> Policy:
 
 def _count(word: str, number: int) -> Count:
     if word not in CALENDAR:
-        raise ValueError(f"{word!r} is not a count")
+        raise ValueError(f"{word!r} is not a valid count")
     return Count(word, int(number))

@@ -56,11 +56,11 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
     """
     if plan.refused:
         raise errors.RetentionRefused(
-            "the retention plan was refused, so no backup was marked for deletion",
+            "the retention plan was rejected, so no backups were marked for deletion",
             where=repository.store.location,
             why="these safety checks failed: " + ", ".join(guard.value for guard in plan.refused),
             next_step=advice(
-                "read the plan with `backstay retention plan REPO`; if the plan is correct, repeat the command with "
+                "review the plan with `backstay retention plan REPO`; if it is correct, run the command again with "
             )
             + " ".join(f"--allow {guard.value}" for guard in plan.refused),
         )
@@ -83,7 +83,10 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
             )
         commits += _commit_changes(repository, changes, key, lineage=lineage, since=plan.heads[lineage], now=now)
     _log.info(
-        "marked %d backups, and the history of %d, by the policy: %s", len(remove), len(remove_history_of), reason
+        "marked %d backups and the revision history of %d backups for deletion (policy: %s)",
+        len(remove),
+        len(remove_history_of),
+        reason,
     )
     return MarkResult(
         points=tuple(point.id for point in remove),
@@ -144,7 +147,7 @@ def undelete(
         for point in points:
             if point.id not in recallable_ids:
                 raise errors.PointNotExpired(
-                    f"the backup {point.id} is not marked for deletion, so there is no deletion to undo",
+                    f"backup {point.id} cannot be undeleted because it is not marked for deletion",
                     where=repository.store.location,
                 )
         reason = reason[:LONGEST_REASON]
@@ -218,7 +221,7 @@ def commit_change(
 
     def refuse_concurrent(manifest: Manifest) -> None:
         if manifest.kind != BACKUP or not only_after_backups:
-            raise OvertakenError(f"another command stored `{manifest.where}` (type: {manifest.kind}) at the same time")
+            raise OvertakenError(f"another process concurrently stored `{manifest.where}` (type: {manifest.kind})")
 
     draft = Manifest(
         lineage=lineage,
@@ -240,12 +243,12 @@ def commit_change(
         )
     except OvertakenError as problem:
         raise errors.RetentionChanged(
-            "another command changed the repository at the same time, so this command has stopped",
+            "the command was aborted because another process modified the repository concurrently",
             where=repository.store.location,
             why=str(problem),
             next_step=advice(
-                "run the same command again; for `retention apply`, first get the hash of the new plan from "
-                "`backstay retention plan REPO`"
+                "run the command again; for `retention apply`, first get the new plan's hash from `backstay "
+                "retention plan REPO`"
             ),
         ) from problem
 
@@ -255,20 +258,20 @@ def require_maintainer(repository: Repository, key: SigningKey) -> None:
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
         raise errors.SigningKeyInvalid(
-            "the repository does not trust the signing key of this host, so this host cannot change backups",
+            "this host cannot modify backups because the repository does not trust its signing key",
             where=repository.store.location,
-            why=f"the key {key.public} is not among the valid keys of the repository",
+            why=f"key {key.public} is not one of the repository's trusted keys",
         )
     if not writer.maintains:
         maintainers = ", ".join(
             trusted_writer.label for trusted_writer in repository.trust.writers if trusted_writer.maintains
         )
         raise errors.SigningKeyInvalid(
-            f"the key of {writer.label} may add backups, but not delete them or mark them for deletion",
+            f"{writer.label} is allowed to add backups, but not to delete them or mark them for deletion",
             where=repository.store.location,
-            why=f"only these hosts, the maintainers, may do that: {maintainers}",
+            why=f"only these maintenance hosts have that permission: {maintainers}",
             next_step=advice(
-                "run the command on the host of a maintainer, or make this host a maintainer: `backstay "
-                "admit REPO --maintainer --root-key KIT`"
+                "run the command on a maintenance host, or grant this host the maintainer role with `backstay admit "
+                "REPO --maintainer --root-key KIT`"
             ),
         )

@@ -124,9 +124,8 @@ def _require_recipients(repository: Repository, run: RunReference, originals: Se
     lost = set.intersection(*(readers(original) for original in originals)) - readers(run)
     if lost:
         raise errors.PointUnproven(
-            f"to save space, a host has merged several data files of backups into one file, but {len(lost)} of the repository's "
-            "recipients cannot decrypt that file",
+            f"a host merged several backup data files to save space, but {len(lost)} of the repository's recipients "
+            "cannot decrypt the merged file",
             where=run.name,
-            why="these recipients need the original files, so backstay keeps the originals and ignores the merged file; no "
-            "backup is lost",
+            why="backstay ignores the merged file and keeps the originals for these recipients, so no backups are lost",
         )

@@ -292,4 +292,8 @@ def _finding(repository: Repository, step: Callable[[], Locked]) -> tuple[Findin
         done = step()
     except errors.BackstayError as problem:
         return (NOT_LOCKED.at(repository.store.location, str(problem)),)
-    return () if done.is_supported else (NOT_LOCKED.at(repository.store.location, "this storage cannot lock objects"),)
+    return (
+        ()
+        if done.is_supported
+        else (NOT_LOCKED.at(repository.store.location, "this storage does not support object locks"),)
+    )

@@ -88,7 +88,7 @@ def judge(
     remove_history_of = {point.id for point in fading_points(decision)}
     ends = {name: f", at least until {end:%Y-%m-%d %H:%M} UTC" for name, end in kept_until(decision, policy).items()}
     reasons = {
-        name: f"the policy keeps it: {why[0]}{ends.get(name, '')}" for name, why in decision.reasons.items() if why
+        name: f"retained by the policy: {why[0]}{ends.get(name, '')}" for name, why in decision.reasons.items() if why
     }
     return Judgement(
         keep_reasons=reasons,
@@ -205,9 +205,9 @@ def notice(
     last = max((marks[manifest.lineage][manifest.sequence] for manifest in marked), key=lambda mark: mark.time)
     writer = repository.trust.writer(last.writer)
     return (
-        f"{len(marked)} of {total} backups are marked for deletion, or listed as deleted although they still exist; "
-        f"the last such change is {last.id}, by {writer.label if writer is not None else last.writer} "
-        f"at {last.time:%Y-%m-%d %H:%M}Z"
+        f"{len(marked)} of {total} backups are marked for deletion, or are listed as deleted but still exist; the "
+        f"latest such change ({last.id}) was made by {writer.label if writer is not None else last.writer} at "
+        f"{last.time:%Y-%m-%d %H:%M}Z"
     )
 
 

@@ -161,17 +161,17 @@ def plan_lineage(lineage: Lineage, inventory: Inventory) -> LineagePlan:
 def _reason_to_keep(point: Manifest, mark: Manifest, inventory: Inventory) -> str:
     """Why `point` is kept although the commit `mark` has marked it; "" if it can be removed."""
     if point.id in inventory.held:
-        return "protected, until a day after its protection has ended"
+        return "protected until one day after its protection ends"
     if point.id in inventory.pinned:
-        return "in use, until the restore that reads it has ended"
+        return "in use by a restore that has not finished"
     if point.id not in inventory.deleted_by_hand:
         if point.id in inventory.protected:
             return inventory.protected[point.id]
         if point.id in inventory.uncompared:
-            return "no later backup was compared with it, and nobody has released it"
+            return "not compared with a later backup and not released"
     if inventory.age(mark) < inventory.grace:
         end = inventory.now - inventory.age(mark) + inventory.grace
-        return f"marked at {mark.time:%Y-%m-%d %H:%M}, and can be brought back until {end:%Y-%m-%d %H:%M} UTC"
+        return f"marked for deletion at {mark.time:%Y-%m-%d %H:%M}; can be undeleted until {end:%Y-%m-%d %H:%M} UTC"
     return ""
 
 

@@ -124,7 +124,7 @@ class SweepResult:
 
     def refusals(self, repository: str) -> tuple[Finding, ...]:
         """A finding if the storage of `repository` has refused a deletion."""
-        evidence = f"the storage has refused to delete {counted(len(self.refused), 'expired file')}"
+        evidence = f"the storage refused to delete {counted(len(self.refused), 'expired file')}"
         return (DELETION_REFUSED.at(repository, evidence),) if self.refused else ()
 
 
@@ -347,11 +347,14 @@ class _Sweeper:
 
 def _log_plan(plan: SweepPlan) -> None:
     for point_id, reason in plan.waiting:
-        _log.info("keep the marked backup %s: %s", point_id, reason)
+        _log.info("keeping marked backup %s: %s", point_id, reason)
     for point in plan.remove_points:
-        _log.info("remove the backup %s", point.id)
+        _log.info("deleting backup %s", point.id)
     _log.info(
-        "remove %d data files and %d batches, %d bytes", len(plan.remove_runs), len(plan.batches), plan.freed_bytes
+        "deleting %d data files and %d archive batches (%d bytes)",
+        len(plan.remove_runs),
+        len(plan.batches),
+        plan.freed_bytes,
     )
 
 
@@ -360,23 +363,23 @@ def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
     without_history = len(plan.remove_history_of)
     if without_history > LARGEST_SHARE * plan.points:
         raise errors.RetentionRefused(
-            f"{without_history} of {plan.points} backups would lose their older revisions: each would keep only the state "
-            "at the time when it was made",
+            f"{without_history} of {plan.points} backups would lose their revision history and keep only the data as "
+            "of the time they were taken",
             where=repository.store.location,
-            why="without --allow-many, at most a fifth of all backups may be changed at once",
+            why="without --allow-many, at most 20% of the backups can be modified at once",
             next_step=advice(
-                "check the plan with `backstay retention plan REPO`; if the plan is correct, repeat the "
-                "command with --allow-many"
+                "review the plan with `backstay retention plan REPO`; if it is correct, run the command again with "
+                "--allow-many"
             ),
         )
     if removed > LARGEST_SHARE * plan.points:
         raise errors.RetentionRefused(
-            f"{removed} of {plan.points} backups would be deleted for good",
+            f"{removed} of {plan.points} backups would be permanently deleted",
             where=repository.store.location,
-            why="without --allow-many, at most a fifth of all backups may be deleted at once",
+            why="without --allow-many, at most 20% of the backups can be deleted at once",
             next_step=advice(
-                "check the backups with `backstay list REPO --expired`; if all of them may be deleted, "
-                "repeat the command with --allow-many"
+                "review the backups with `backstay list REPO --expired`; if all of them can be deleted, run the "
+                "command again with --allow-many"
             ),
         )
 
@@ -403,7 +406,7 @@ def _with_policies(
     """`inventory` with what the policies keep. Each point follows the policy of its cluster; a point without one stays whole."""
     judged_clusters = {entry.cluster for entry in policies}
     others = (point for point in points if judged_clusters.isdisjoint(("", point.cluster)))
-    protected = {point.id: "it belongs to another cluster" for point in others}
+    protected = {point.id: "it belongs to a different cluster" for point in others}
     keep_history = {point.id for point in points}
     for entry in policies:
         kept = Kept(held=inventory.held, pinned=inventory.pinned, copied=entry.copied, extra=extra)

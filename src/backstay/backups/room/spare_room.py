@@ -23,7 +23,7 @@ from backstay.runtime import file_status
 lazy from backstay.backups.plain.file_names import PREFIX, parse_name
 lazy from backstay.policy.plain_retention import Retention
 
-_WHAT = "the next scheduled backups, which come first"
+_WHAT = "the upcoming scheduled backups, which take priority"
 _STILL_SCHEDULED = timedelta(days=8)
 """Another cluster counts if it has stored a backup so recently. A weekly schedule does."""
 

@@ -30,7 +30,7 @@ def spans_plain(spans: Sequence[ArchivedSpan]) -> list[dict[str, Plain]]:
 def spans_table(spans: Sequence[ArchivedSpan]) -> str:
     """The covered times as a table for people."""
     if not spans:
-        return "There is no archive."
+        return "No changes have been archived."
     rows = [
         (
             time_cell(span.begin, seconds=True),
@@ -41,8 +41,8 @@ def spans_table(spans: Sequence[ArchivedSpan]) -> str:
         )
         for span, until in zip(spans, gap_ends(spans), strict=True)
     ]
-    covered = "EVERY CHANGE FROM" if any(span.is_sampled for span in spans) else "ANY SECOND FROM"
-    headings = (covered, Cell("TO", "TO (UTC)"), "CLUSTER", "REVISIONS", "THEN A GAP UNTIL")
+    covered = "ALL CHANGES FROM" if any(span.is_sampled for span in spans) else "ANY SECOND FROM"
+    headings = (covered, Cell("TO", "TO (UTC)"), "CLUSTER", "REVISIONS", "GAP UNTIL")
     table = columns(headings, rows, optional=("REVISIONS",))
     branches = [
         f"  revisions {span.start}-{span.last}, up to {span.end:%Y-%m-%d %H:%M:%S} UTC: "
@@ -52,4 +52,6 @@ def spans_table(spans: Sequence[ArchivedSpan]) -> str:
     ]
     if not branches:
         return table
-    return "\n".join([table, "", "The archive is forked. To restore the end of one of its branches:", *branches])
+    return "\n".join(
+        [table, "", "The change archive has diverged. To restore the latest state of a branch:", *branches]
+    )

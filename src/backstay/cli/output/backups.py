@@ -21,7 +21,7 @@ lazy from backstay.repository.notes.verification_results import Fact, PointFact
 SEALED = Cell("encrypted", "-")
 """Printed instead of a value that can be read only with an identity."""
 
-_ENCRYPTED = "encrypted: give an identity to see it"
+_ENCRYPTED = "encrypted (specify --identity to show)"
 _LEVEL_WORDS = {
     "listed": "files exist",
     "intact": "checksums OK",
@@ -135,9 +135,9 @@ def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str]
     if manifest.is_state_only:
         return [
             *rows,
-            ("Revision", f"{facts.revision} (this backup keeps no older revisions)"),
+            ("Revision", f"{facts.revision} (older revisions are not included in this backup)"),
             ("Keys", facts.keys),
-            ("File", f"{size_text(facts.file.size)} at most"),
+            ("File", f"up to {size_text(facts.file.size)}"),
             source,
         ]
     return [
@@ -162,15 +162,15 @@ def state_rows(state: State, facts: PointFacts, keys: int | None = None) -> list
         rows = point_rows(point, facts)
         if time is None or time <= point.time:
             return rows
-        later = f"{time_plain(time)}; nothing changed since the backup of {time_plain(point.time)}"
+        later = f"{time_plain(time)}; unchanged since the backup from {time_plain(point.time)}"
         return [(label, later if label == "Time" else value) for label, value in rows]
-    origin = "the archive after" if state.window is not None else "the history in"
+    origin = "the change archive after" if state.window is not None else "the revision history in"
     return [
         ("Time", _when(state, time_plain)),
         ("Cluster", point.cluster),
         ("Revision", state.revision),
         *([] if keys is None else [("Keys", keys)]),
-        ("From", f"{origin} the backup {point.id}"),
+        ("From", f"{origin} backup {point.id}"),
     ]
 
 
@@ -187,7 +187,7 @@ def state_name(state: State) -> str:
     """A state in a sentence: `the backup of 29 Dec 02:00 UTC`, or `revision 812 (29 Dec 14:07:11 UTC)`."""
     if state.revision is not None:
         return f"revision {state.revision} ({_when(state, partial(moment, seconds=True))})"
-    name, time = f"the backup of {moment(state.point.time)}", state_time(state)
+    name, time = f"the backup from {moment(state.point.time)}", state_time(state)
     return (
         name if time is None or time <= state.point.time else f"{name} (unchanged until {moment(time, seconds=True)})"
     )
@@ -218,7 +218,9 @@ def say_other_clusters(catalogue: Catalogue, cluster: str, reporting: Reporting)
     """If the named cluster has no backups, list the clusters that have some."""
     if others := catalogue.others_than(cluster):
         reporting.note(
-            printable(f"the repository has no backup of a cluster called {cluster}; it has backups of {others}")
+            printable(
+                f"the repository does not contain backups of a cluster named {cluster}; available clusters: {others}"
+            )
         )
 
 

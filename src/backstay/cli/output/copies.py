@@ -39,7 +39,7 @@ def copies_plain(backup: Backup, places: Collection[str]) -> list[Plain]:
 def warn_of_failures(copies: AllCopies, reporting: Reporting, effect: str, *, again: str = "") -> ExitStatus:
     """Warn of each place that has failed, with the `effect` of that. The command `again` makes up for it."""
     for name, problem in copies.failures.items():
-        step = f"; when that is mended, run `{again}`" if again else ""
+        step = f"; after fixing this, run `{again}`" if again else ""
         reporting.warn(f"{name} {effect}: {problem}{step}", code=problem.kind.code)
     return ExitStatus.WARNINGS if copies.failures else ExitStatus.OK
 
@@ -63,9 +63,7 @@ def show_outcomes(call: RepositoryCall, copies: AllCopies, outcomes: Mapping[str
         call.show({**first.data, "repositories": each}, lambda: "\n".join(texts))
     for name, problem in copies.failures.items():
         step = problem.next_step and f"; {problem.next_step}"
-        call.reporting.warn(
-            f"{name} was left out: {problem}{step}. Then run this command again", code=problem.kind.code
-        )
+        call.reporting.warn(f"{name} was skipped: {problem}{step}. Then run this command again", code=problem.kind.code)
     return ExitStatus.WARNINGS if copies.failures else max(outcome.status for outcome in outcomes.values())
 
 

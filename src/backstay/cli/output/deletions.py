@@ -22,7 +22,7 @@ def deletions_text(cluster: ClusterStatus, *, verbose: bool) -> str:
     shown = listed if verbose else listed[:MOST_SHOWN]
     lines = list(deletion_lines(shown, cluster.now))
     if hidden := len(listed) - len(shown):
-        lines.append(f"-v shows {counted(hidden, 'more deletion')}.")
+        lines.append(f"Use -v to show {counted(hidden, 'more deletion')}.")
     if summary.not_compared:
         lines.append(paragraph(printable(summary.limit(cluster.now))))
     return "\n".join(lines)
@@ -33,7 +33,7 @@ def largest_deletions(clusters: Sequence[ClusterStatus]) -> Iterator[str]:
     for cluster in clusters:
         if cluster.deletions is not None and cluster.deletions.listed:
             largest, *others = cluster.deletions.listed
-            more = f", and {len(others)} more" if others else ""
+            more = f"and {len(others)} more" if others else ""
             yield f"{cluster.label}: DELETED: {largest.what}{more}"
 
 
@@ -44,7 +44,7 @@ def deletion_lines(
     for one in listed:
         yield paragraph(printable(f"DELETED: {one.what}, {one.when(now)}."))
         yield paragraph(printable(f"  {one.details(now)}"))
-        yield printable(f"  Bring it back:  {command(one)}")
+        yield printable(f"  To restore it:  {command(one)}")
 
 
 def summary_plain(summary: DeletionSummary | None) -> Plain:

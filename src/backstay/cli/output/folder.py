@@ -23,7 +23,7 @@ from backstay.text.plural import counted
 from backstay.text.times import need_seconds
 from backstay.text.values import size_text
 
-_HEADER = ("FILE", Cell("TIME", "TIME (UTC)"), "TIME FROM", "CLUSTER", "REVISION", "KEYS", "SIZE", "RESULT", "WHY")
+_HEADER = ("FILE", Cell("TIME", "TIME (UTC)"), "TIME SOURCE", "CLUSTER", "REVISION", "KEYS", "SIZE", "RESULT", "WHY")
 _ALIGNS = [Align.RIGHT if heading in ("REVISION", "KEYS", "SIZE") else Align.LEFT for heading in _HEADER]
 _FOREIGN = "other cluster"
 
@@ -52,7 +52,7 @@ def show_listed(call: Call, folder: str, unpacking: Unpacking, cluster: str) -> 
     if cluster and named is None:
         choose(found, folder, cluster_name=cluster)
     _show(call, found, found.files_of(named) if named else found.files, Path(folder), cluster)
-    call.reporting.note("to keep these files in an encrypted repository, see `backstay import --help`")
+    call.reporting.note("to import these files into an encrypted repository, see `backstay import --help`")
 
 
 def _show(call: Call, found: Survey, files: Sequence[SnapshotFile], folder: Path | None, cluster: str) -> None:
@@ -68,7 +68,7 @@ def _show(call: Call, found: Survey, files: Sequence[SnapshotFile], folder: Path
     for sentence in (*foreign_files(found.clusters), *order):
         call.reporting.warn(sentence)
     if why_none:
-        call.reporting.note(f"{why_none}, so other commands need the name of a file")
+        call.reporting.note(f"{why_none}, so you must specify a file name in other commands")
 
 
 def _plain(found: Survey, file: SnapshotFile, *, is_newest: bool) -> dict[str, Plain]:
@@ -111,15 +111,15 @@ def _text(found: Survey, files: Sequence[SnapshotFile], folder: Path | None, new
         )
         for file in files
     ]
-    optional = ("WHY", "TIME FROM", *(("CLUSTER",) if len(found.clusters) < 2 else ()), "SIZE", "KEYS", "REVISION")
+    optional = ("WHY", "TIME SOURCE", *(("CLUSTER",) if len(found.clusters) < 2 else ()), "SIZE", "KEYS", "REVISION")
     table = columns(_HEADER, rows, aligns=_ALIGNS, optional=(*optional, "TIME (UTC)")) if rows else ""
     reasons = bullets(f"{name(file)}: {file.why}" for file in files if file.why and is_screen())
     counts = ", ".join(f"{count} {word}" for word, count in Counter(map(result, files)).most_common())
-    summary = f"{counted(len(files), 'snapshot')}: {counts}." if files else "No snapshot was found."
+    summary = f"{counted(len(files), 'snapshot')}: {counts}." if files else "No snapshots were found."
     if newest is not None:
-        summary += f" The newest good one is {name(newest)}."
+        summary += f" The latest valid snapshot is {name(newest)}."
     if undated := sum(not file.is_dated for file in files):
-        summary += f" No date in the name, so the modification time is shown: {counted(undated, 'file')}."
+        summary += f" The modification time is shown for {counted(undated, 'file')} without a date in the name."
     if found.beside:
         summary += f" Ignored: {counted(len(found.beside), 'other file')}."
     return "\n\n".join(filter(None, (table, reasons, paragraph(printable(summary)))))

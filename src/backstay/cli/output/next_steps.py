@@ -20,13 +20,13 @@ def next_commands(
     """
     config = options("--config", [] if file in (Path(NAME), machine.system_configuration()) else [file])
     if needs_no_root:
-        return (suggest(OWN, "backstay run{}", config, note="keep it running; --now makes just one backup"),)
+        return (suggest(OWN, "backstay run{}", config, note="runs continuously; --now takes a single backup"),)
     if systemd.running_systemd() is None:
-        note = "no systemd here: keep it running"
+        note = "systemd not found: leave this running"
         if os.geteuid() == 0:  # then the state directory belongs to root
             return (suggest(OWN, "sudo backstay run --cluster {}{}", cluster, config, note=note),)
         return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note=note),)
-    note = "back up now, and then on schedule"
+    note = "back up now and then on a schedule"
     if variables:
         names = ",".join(variables)
         return (suggest(OWN, "sudo --preserve-env={} backstay deploy systemd --start{}", names, config, note=note),)
@@ -37,6 +37,6 @@ def keys_advice(descriptions: Sequence[str]) -> str:
     """Return the paragraph that lists new key files, and explains how to move them off the host safely."""
     test = suggest(OWN, "backstay recipient test --identity -")
     return (
-        "These keys must leave this host. Copy them, and delete them only after\n"
-        f"`{test}` has accepted your copy:\n{bullets(descriptions)}"
+        f"Move these keys off this host. Copy them, test your copy with\n`{test}`, and only then delete the originals:\n"
+        f"{bullets(descriptions)}"
     )

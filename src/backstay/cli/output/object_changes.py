@@ -40,14 +40,14 @@ _PATCH_LINES = 20_000
 def change_lines(change: ObjectChange, colours: bool, *, managed_fields: bool = False) -> Iterator[str]:
     """A change as lines for people, with at most `_SHOWN_FIELDS` fields. As in kubectl, managedFields appear only on request."""
     fields = [field for field in change.fields if managed_fields or not _MANAGED_FIELDS.match(field.path)]
-    again = " (deleted and created again)" if change.change is Change.RECREATED else ""
+    again = " (deleted and recreated)" if change.change is Change.RECREATED else ""
     deletion = unfinished_deletion(change)
-    what = title(change.newest) + (" (is being deleted)" if deletion is not None else again)
+    what = title(change.newest) + (" (being deleted)" if deletion is not None else again)
     yield painted(f"{SIGNS[change.change]} {printable(what)}", COLOURS[change.change], colours)
     if deletion is not None:
         yield f"    {printable(deletion)}"
     if change.change is Change.CHANGED and not change.fields:
-        yield "    (written again with the same content)"
+        yield "    (rewritten with identical content)"
     elif change.fields and not fields:
         yield "    (only managedFields changed)"
     for field in fields[:_SHOWN_FIELDS]:
@@ -55,7 +55,7 @@ def change_lines(change: ObjectChange, colours: bool, *, managed_fields: bool = 
         before, after = value_text(field.before), value_text(field.after)
         yield f"    {path}: {painted(before, 'red', colours)} -> {painted(after, 'green', colours)}"
     if len(fields) > _SHOWN_FIELDS:
-        yield f"    ... and {len(fields) - _SHOWN_FIELDS} more fields (-o json has them)"
+        yield f"    ... and {len(fields) - _SHOWN_FIELDS} more fields (use -o json to show all)"
 
 
 def title(obj: KubernetesObject) -> str:
@@ -110,7 +110,7 @@ def change_patch(change: ObjectChange, colours: bool, *, managed_fields: bool = 
     else:
         lines = list(difflib.unified_diff(before, after, old, new, lineterm=""))
     if not lines:
-        yield f"# {printable(name)}: written again with the same content, or with values that are not shown"
+        yield f"# {printable(name)}: rewritten with identical content, or with changes to hidden values"
     for line in lines:
         yield painted(line, {"+": "green", "-": "red", "@": "cyan"}.get(line[:1], ""), colours)
 

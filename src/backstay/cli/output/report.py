@@ -39,12 +39,12 @@ def _cluster_text(report: Report, *, verbose: bool) -> str:
         *caveats(report),
     )
     promises = [
-        (name, f"{outcome.value}; {happened} (promised: {promised})" if report.promise is not None else happened)
+        (name, f"{outcome.value}; {happened} (objective: {promised})" if report.promise is not None else happened)
         for name, promised, outcome, happened in objectives(report)
     ]
     parts = ["\n".join(paragraph(printable(sentence)) for sentence in sentences), pairs(promises)]
     if report.events:
-        header = (Cell("FROM", "FROM (UTC)"), "TO", "WHAT")
+        header = (Cell("FROM", "FROM (UTC)"), "TO", "EVENT")
         parts.append(columns(header, [_event_row(event, report) for event in report.events]))
     parts += _audit_parts(report)
     if verbose and report.entries:
@@ -58,13 +58,13 @@ def _cluster_text(report: Report, *, verbose: bool) -> str:
 
 def _audit_parts(report: Report) -> Iterator[str]:
     if report.readers:
-        header = ("COULD READ", "ROLE", Cell("FROM", "FROM (UTC)"), "UNTIL", "IN", "KEY")
+        header = ("READER", "ROLE", Cell("FROM", "FROM (UTC)"), "UNTIL", "IN", "KEY")
         rows = list(map(_reader_row, report.readers))
         yield columns(header, rows, optional=("KEY",))
     if report.actions:
         done = [(time_cell(action.time), action.actor, action_text(action)) for action in report.actions]
         yield columns((Cell("TIME", "TIME (UTC)"), "BY", "ACTION"), done)
-    none = () if report.actions else ("No key change or operator action is recorded.",)
+    none = () if report.actions else ("No key changes or operator actions were recorded.",)
     yield paragraph(printable(" ".join((*none, *audit_limits(report)))))
 
 

@@ -34,8 +34,8 @@ def repository_statuses(location: str, cluster: str, access: Access, reporting: 
     if status.notice:
         reporting.warn(
             advice(
-                "{}; to see these backups, run `backstay list REPO --expired`; to keep them, run `backstay retention "
-                "undelete REPO --all --reason TEXT`",
+                "{}; to list these backups, run `backstay list REPO --expired`; to keep them, run `backstay "
+                "retention undelete REPO --all --reason TEXT`",
                 status.notice,
             )
         )

@@ -34,11 +34,11 @@ def next_steps(plan: RestorePlan) -> str:
     start = f"start it with `{suggest(ROUTINE, 'etcd --name {} --data-dir {}', first.name, first.directory)}`"
     if not plan.kubernetes_prefix and shutil.which("etcd", path=invocation.current().environment.get("PATH")) is None:
         serve = suggest(OWN, "backstay serve --name {} --data-dir {}", first.name, first.directory)
-        return f"Next: start it with `{serve}`; etcd takes the same flags"
+        return f"Next: start it with `{serve}`; etcd accepts the same flags"
     if not plan.kubernetes_prefix:
         return f"Next: {start}"
     recover = suggest(OWN, "sudo backstay recover --from {}", first.directory)
-    return f"Next: on a control plane, `{recover}` puts the data in place and restarts everything; elsewhere, {start}"
+    return f"Next: on a control-plane node, run `{recover}` to install the data and restart the components; otherwise, {start}"
 
 
 def report_text(output: RestoreOutput) -> str:
@@ -53,7 +53,7 @@ def report_text(output: RestoreOutput) -> str:
         ("Revision before", plan.revision_before),
         ("Revision after", plan.revision_after),
         ("Compact revision", compact),
-        ("Cluster id", plan.cluster_id),
+        ("Cluster ID", plan.cluster_id),
     ]
     if result is not None:
         rows += [
@@ -75,9 +75,9 @@ def report_text(output: RestoreOutput) -> str:
     else:
         parts.append(
             wrapped_lines(
-                "Verified: the whole new database was read back, and its structure, records and bytes are correct.\n"
-                "An etcd that runs now is not changed.\n"
-                f"{next_steps(plan)}, then compare with `etcdctl endpoint hashkv` (above; valid until the first write)."
+                "Verified: the new database was read back in full, and its structure, records and contents are "
+                f"correct.\nNo running etcd was modified.\n{next_steps(plan)}, then compare the hash above with "
+                "`etcdctl endpoint hashkv` before the first write."
             )
         )
     return "\n\n".join(parts)

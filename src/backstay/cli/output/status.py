@@ -46,7 +46,7 @@ def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
     if len(ordered) > 1 and not verbose:
         of_etcd = (f"{cluster.label}: {line}" for cluster in ordered for line in list(_etcd_lines(cluster))[:1])
         silent = [cluster.label for cluster in ordered if cluster.has_alert is False and cluster.retired is None]
-        of_alerts = [f"Alerts of {counted(len(silent), 'cluster')}: {NO_ALERT}"] if silent else []
+        of_alerts = [f"{counted(len(silent), 'cluster')}: {NO_ALERT}"] if silent else []
         of_alerts += dict.fromkeys(line for cluster in ordered for line in _undelivered_lines(cluster))
         lines = (*of_etcd, *largest_deletions(ordered), *of_alerts)
         return "\n\n".join((_overview(ordered), *(paragraph(printable(line)) for line in lines)))
@@ -55,8 +55,12 @@ def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
 
 def details_hint(clusters: Sequence[ClusterStatus]) -> str:
     """The sentence that says how to select one of `clusters`."""
-    choice = "give its file to --config" if any(cluster.config for cluster in clusters) else "add --cluster NAME"
-    return f"To see everything about one cluster, {choice}."
+    choice = (
+        "specify its configuration file with --config"
+        if any(cluster.config for cluster in clusters)
+        else "add --cluster NAME"
+    )
+    return f"For details about one cluster, {choice}."
 
 
 def _label(problem: Finding) -> str:
@@ -73,7 +77,7 @@ def _overview(clusters: Sequence[ClusterStatus]) -> str:
         return verdict
     rows = [(cluster.label, _age(cluster), overall_summary(cluster)) for cluster in troubled]
     others = len(clusters) - len(troubled)
-    rest = f"\n{counted(others, 'other is', 'others are')} OK." if others else ""
+    rest = f"\n{counted(others, 'other cluster is', 'other clusters are')} OK." if others else ""
     return f"{verdict}\n\n{columns(('CLUSTER', 'LAST BACKUP', 'PROBLEM'), rows)}{rest}"
 
 
@@ -110,11 +114,11 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
     if verbose:
         parts.append(findings_table(cluster.findings))
     elif hidden := problems[_PROBLEMS_SHOWN:]:
-        parts.append(f"-v shows {counted(len(hidden), 'more problem')}, and the next step for each.")
+        parts.append(f"Use -v to show {counted(len(hidden), 'more problem')} and the next step for each.")
     elif _has_further_steps(problems):
-        parts.append("-v shows the next step for each problem.")
+        parts.append("Use -v to show the next step for each problem.")
     elif notes := len(cluster.findings) - len(cluster.troubles):
-        parts.append(f"-v shows {counted(notes, 'note')} on how to make the backups safer.")
+        parts.append(f"Use -v to show {counted(notes, 'recommendation')} for safer backups.")
     return "\n\n".join(filter(None, parts))
 
 
@@ -149,16 +153,19 @@ def _has_further_steps(problems: Sequence[Finding | Event]) -> bool:
 
 def _verdict(cluster: ClusterStatus) -> Iterator[str]:
     if cluster.retired is not None:
-        yield f"No backups are expected: the cluster was {retirement_text(cluster.retired, cluster.now)}."
+        yield f"No backups are expected because the cluster was {retirement_text(cluster.retired, cluster.now)}."
         return
     if cluster.newest is None:
         yield "No backups yet."
         return
     age = age_text(max(cluster.now - cluster.newest, timedelta()))
-    unchecked = " Without backstay.toml, any age counts as OK." if cluster.rpo is None else ""
+    unchecked = " The RPO is not checked without backstay.toml." if cluster.rpo is None else ""
     if is_unconfirmed(cluster) and cluster.changes_saved_until is not None:
         until = moment(cluster.changes_saved_until)
-        yield f"The last backup is {age} old. Only a host with the timer knows whether etcd has changed since {until}."
+        yield (
+            f"The last backup is {age} old. Run this command on the backup host to check whether etcd has changed "
+            f"since {until}."
+        )
         return
     verdict = "The backups are OK" if needs_attention(cluster) else "OK"
     yield f"{verdict}: the last backup is {age} old.{unchecked}{_saved_changes(cluster)}"
@@ -169,13 +176,13 @@ def _saved_changes(cluster: ClusterStatus) -> str:
     if cluster.archived is None or all(report.paused for report in cluster.kept_changes.values()):
         return ""
     age = max(cluster.now - cluster.archived, timedelta())
-    return f" Changes are saved up to {age_text(age)} ago." if age < LONGEST_PAUSE else ""
+    return f" Changes were last archived {age_text(age)} ago." if age < LONGEST_PAUSE else ""
 
 
 def _etcd_lines(cluster: ClusterStatus) -> Iterator[str]:
     if cluster.etcd is not None and cluster.etcd.seen:
         yield from (f"ETCD: {problem.evidence} [{problem.code}]" for problem in cluster.etcd.seen)
-        yield f"NEXT: on a host of etcd, run `{suggest(OWN, 'sudo backstay doctor')}`"
+        yield f"NEXT: run `{suggest(OWN, 'sudo backstay doctor')}` on an etcd host"
 
 
 def _undelivered_lines(cluster: ClusterStatus) -> Iterator[str]:
@@ -184,7 +191,7 @@ def _undelivered_lines(cluster: ClusterStatus) -> Iterator[str]:
             f"ALERTS FAIL: {one.sentence(cluster.now)} [{errors.AlertUnsent.kind.code}]" for one in cluster.undelivered
         )
         test = suggest(OWN, "sudo backstay config check --test-alert")
-        yield f"NEXT: repair the receiver, or correct `alert` in backstay.toml; then run `{test}`"
+        yield f"NEXT: fix the alert receiver or correct `alert` in backstay.toml, then run `{test}`"
 
 
 def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
@@ -197,16 +204,16 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
     if cluster.promised is not None and cluster.promised.changes_kept is not None:
         yield from _kept_changes(cluster, cluster.promised.changes_kept)
     elif cluster.archived is not None:
-        yield "Archive", f"every change up to {moment(cluster.archived, seconds=True)}"
+        yield "Archive", f"all changes up to {moment(cluster.archived, seconds=True)}"
     for note in (finding for finding in cluster.findings if finding.code == AUTH_UNSAVED.code):
-        yield "Unsaved", f"{note.evidence}; a backup follows within an hour"
+        yield "Unsaved", f"{note.evidence}; a backup will be taken within an hour"
     if encrypted := [copy for copy in cluster.copies if copy.state and copy.state.is_encrypted]:
-        yield "Secret key", _key_use(encrypted)
+        yield "Private key", _key_use(encrypted)
     for note in (finding for finding in cluster.findings if finding.code == KEYS_ON_HOST.code):
         if note.severity is Severity.NOTE:
-            yield "Still here", f"{note.evidence}; keys belong on another machine"
+            yield "Local keys", f"{note.evidence}; move off this host"
     if store_keys := sorted({name for copy in cluster.copies if copy.state for name in copy.state.store_keys}):
-        yield "Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"
+        yield "Encryption", f"values are encrypted by `backstay serve`; restoring requires {' and '.join(store_keys)}"
     if cluster.promised is not None:
         yield "Next backup", _next_backup(cluster)
     for note in (finding for finding in cluster.findings if finding.code == TIMER_SLOW.code):
@@ -223,17 +230,17 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
 
 def _next_backup(cluster: ClusterStatus) -> str:
     if cluster.is_running:
-        return "a backup is being made now"
+        return "in progress"
     if removed := next((note for note in cluster.findings if note.code == TIMER_REMOVED.code), None):
-        return f"this host's timer was removed; {removed.remedy}"
+        return f"the timer on this host was removed; {removed.remedy}"
     return "as soon as `backstay run` starts" if cluster.next_start is None else moment(cluster.next_start)
 
 
 def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str, str]]:
     if cluster.archived is not None and _loss(cluster) is None:
-        yield "Changes", f"saved up to {moment(cluster.archived)}; each is kept for at least {span_text(kept)}"
+        yield "Changes", f"archived up to {moment(cluster.archived)}; retained for at least {span_text(kept)}"
     for why, names in pauses(cluster.kept_changes).items():
-        yield "Paused", f"no changes are saved in {enumerated(names)}: {why}"
+        yield "Paused", f"changes are not being archived to {enumerated(names)}: {why}"
 
 
 def _loss(cluster: ClusterStatus) -> Event | None:
@@ -244,21 +251,23 @@ def _loss(cluster: ClusterStatus) -> Event | None:
 
 def _at_risk(cluster: ClusterStatus) -> str:
     if (loss := _loss(cluster)) is not None:
-        return f"the changes between {moment(loss.last_saved)} and the loss"
+        return f"changes between {moment(loss.last_saved)} and the data loss"
     if cluster.has_corrupt_newest:
         if cluster.lost_now is None:
-            return "everything, because no intact backup was found"
-        return f"the changes of the last {span_text(cluster.lost_now)}, because the newest backup is corrupt"
+            return "all data, because no intact backup was found"
+        return f"the last {span_text(cluster.lost_now)} of changes, because the latest backup is corrupt"
     if cluster.lost_now is None:
         is_undated = any(copy.state is not None and copy.state.future for copy in cluster.copies)
-        return f"unknown, because no backup {'has a known age' if is_undated else 'was found'}"
-    limit = "" if cluster.rpo is None else f"; the limit is {span_text(cluster.rpo)} (RPO)"
+        return f"unknown because no backup {'has a valid timestamp' if is_undated else 'was found'}"
+    limit = "" if cluster.rpo is None else f"; RPO {span_text(cluster.rpo)}"
     if cluster.promised is not None and cluster.promised.changes_kept is not None:
         is_paused = bool(cluster.kept_changes) and all(report.paused for report in cluster.kept_changes.values())
-        limit = f"; {'the archive pauses' if is_paused else 'each run saves them'} (limit: {span_text(LONGEST_PAUSE)})"
+        limit = (
+            f"; {'archiving is paused' if is_paused else 'archived on each run'} (limit: {span_text(LONGEST_PAUSE)})"
+        )
     if cluster.auth_change is not None:
         limit = ", including a change to users or roles"
-    return f"the changes of the last {span_text(cluster.lost_now)}{limit}"
+    return f"the last {span_text(cluster.lost_now)} of changes{limit}"
 
 
 def _last_drill(cluster: ClusterStatus) -> str:
@@ -267,8 +276,8 @@ def _last_drill(cluster: ClusterStatus) -> str:
     drill = cluster.rebuilt
     if drill is None or drill.seconds is None:
         return "none yet"
-    result = "passed" if drill.level == DRILLED else "restored a file, but started no etcd,"
-    limit = "" if cluster.promised is None else f"; the limit is {span_text(cluster.promised.rto)} (RTO)"
+    result = "passed" if drill.level == DRILLED else "file restored without starting etcd"
+    limit = "" if cluster.promised is None else f"; RTO {span_text(cluster.promised.rto)}"
     return f"{result} on {day(drill.time)} in {span_text(timedelta(seconds=drill.seconds))}{limit}"
 
 
@@ -277,7 +286,7 @@ def _key_use(copies: Sequence[CopyStatus]) -> str:
     used = {copy.name: copy.state.key_used for copy in copies if copy.state and copy.state.key_used}
     if not used:
         return f"not tested yet: `{suggest(OWN, 'backstay recipient test {} --identity -', copies[0].name)}`"
-    text = f"last opened a backup on {day(max(used.values()))}"
+    text = f"last decrypted a backup on {day(max(used.values()))}"
     untested = [copy.name for copy in copies if copy.name not in used]
     return f"{text}; not tested yet with {', '.join(untested)}" if untested else text
 

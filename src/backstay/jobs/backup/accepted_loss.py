@@ -44,11 +44,13 @@ def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tupl
         f"{fragment('--cluster {} --at {}', status.cluster, event.name)}: {event.sentence(status.now)}"
         for status, event in events
     ]
-    by_id = advice("to end a single hold, give REPO and the id that `backstay hold list REPO` shows")
+    by_id = advice("to remove a single hold, specify REPO and the hold ID from `backstay hold list REPO`")
     raise errors.Usage(
-        "several losses wait for your decision" if meant else "no such loss waits for your decision",
+        "there are several unacknowledged data loss events"
+        if meant
+        else "no matching unacknowledged data loss event was found",
         why="\n".join(choices),
-        next_step=advice("add the options of one of these; {}", by_id) if choices else by_id,
+        next_step=advice("select one of these events by adding its options; {}", by_id) if choices else by_id,
     )
 
 

@@ -133,7 +133,7 @@ class AllCopies:
         if refusals:
             raise refusals[0]
         if found:
-            raise errors.Usage(f"`{wanted}` fits backups of several clusters", next_step="add --cluster NAME")
+            raise errors.Usage(f"`{wanted}` matches backups of several clusters", next_step="add --cluster NAME")
         raise self.not_found(wanted)
 
     def _ask(self, wanted: str, place: Place) -> str | errors.BackstayError | None:
@@ -168,11 +168,11 @@ class AllCopies:
         """The error for a word that names no backup. As with --at, an unknown tag counts as a mistyped line."""
         kind = errors.Usage if is_tag(wanted) else errors.PointNotFound
         return kind(
-            f"no backup has the id, the tag or the time `{wanted}`",
+            f"no backup matches the ID, tag or time `{wanted}`",
             where=", ".join(self.names),
             why="; ".join(f"{name} could not be read: {problem.what}" for name, problem in self.failures.items()),
             next_step=advice(
-                "choose an id from `backstay list REPO`" if self._location else "choose an id from `backstay list`"
+                "choose an ID from `backstay list REPO`" if self._location else "choose an ID from `backstay list`"
             ),
         )
 
@@ -201,8 +201,8 @@ class AllCopies:
         """The result of `work` in each repository that has answered so far. Raises `Usage` if there are only plain files."""
         if not self.repository_names:
             raise errors.Usage(
-                f"`{self.names[0]}` keeps backups as plain files, and this command needs a repository",
-                next_step="to change who can read new plain files, edit `recipients` in backstay.toml",
+                f"this command requires a repository, but `{self.names[0]}` stores backups as plain files",
+                next_step="to change who can decrypt new plain files, edit `recipients` in backstay.toml",
             )
         return self.run(lambda place: work(cast(RepositoryPlace, place)), self.repository_names)
 
@@ -323,5 +323,5 @@ def _configured_accesses(access: Access, cluster: str) -> dict[str, Access]:
     if repositories := configured_repositories(access.config, access.environment):
         entries.insert(0, repository_of("", repositories, access, cluster, or_first=True).entry)
     if not entries:
-        raise errors.Usage("backstay.toml has no repository", where=str(file))
+        raise errors.Usage("no repository is configured in backstay.toml", where=str(file))
     return {entry.name: replace(access.of(configuration), named=Named(entry, configuration, file)) for entry in entries}

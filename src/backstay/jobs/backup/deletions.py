@@ -46,7 +46,7 @@ def look_at_etcd(watch: DeletionWatch, cluster: Cluster, state: Path, connect: C
 
     if (problem := outcome(look)) is None:
         return ""
-    _log.info("etcd was not searched for deletions: %s", describe_failure(problem))
+    _log.info("etcd was not checked for deletions: %s", describe_failure(problem))
     return problem.what
 
 
@@ -60,7 +60,7 @@ def note_deletions(cluster: Cluster, state: Path, connect: Connect) -> None:
             look_at_etcd(watch, cluster, state, connect)
             watch.store()
     except errors.BackstayError as problem:
-        _log.info("deletions are left to the next run: %s", describe_failure(problem))
+        _log.info("deletions are deferred to the next run: %s", describe_failure(problem))
 
 
 def reach_configured(

@@ -99,7 +99,7 @@ def ask_etcd(cluster: Cluster, state: Path, connect: Callable[[], ConnectionOpti
     try:
         options = connect()
     except errors.BackstayError as problem:  # a reset removes the certificates together with etcd
-        _log.info("etcd is asked without credentials: %s", problem)
+        _log.info("querying etcd without credentials: %s", problem)
         options = ConnectionOptions.of(cluster.endpoints)
     options = replace(options, dial_timeout_seconds=_ASK_SECONDS, command_timeout_seconds=_ASK_SECONDS)
     answer = EtcdAnswer(_in_parallel([partial(_ask_endpoint, options, endpoint) for endpoint in options.endpoints]))
@@ -132,7 +132,7 @@ def _ask_endpoint(options: ConnectionOptions, endpoint: Endpoint) -> MemberAnswe
 
 def _ask_member(options: ConnectionOptions, member: Member) -> MemberAnswer:
     """With k0s, and behind some firewalls, a member's client port is open only to its own host."""
-    answer = MemberAnswer(member.name, Health.SILENT, "its peer port accepts no connection")
+    answer = MemberAnswer(member.name, Health.SILENT, "its peer port is not accepting connections")
     scheme = (
         f"{options.endpoints[0].scheme}://"  # a password that backstay.toml protects with TLS never goes without it
     )
@@ -140,7 +140,7 @@ def _ask_member(options: ConnectionOptions, member: Member) -> MemberAnswer:
     if urls:
         answer = _ask_endpoint(options, Endpoint.parse(urls[0]))._replace(member=member.name)
     if answer.health is Health.SILENT and any(map(_accepts, member.peer_urls)):
-        return MemberAnswer(member.name, Health.HIDDEN, "only its peer port answers", answer.is_timeout)
+        return MemberAnswer(member.name, Health.HIDDEN, "only its peer port is responding", answer.is_timeout)
     return answer
 
 

@@ -55,7 +55,7 @@ def inherit_backups(
             return release_continued(repository, access, kit.keys.root, clock, progress)
     except BackstayError as problem:
         progress.finish()
-        reporter.warn(f"the first backup of this host cannot be compared with the earlier ones: {problem}")
+        reporter.warn(f"this host's first backup cannot be compared with earlier backups: {problem}")
         return ()
     finally:
         progress.finish()

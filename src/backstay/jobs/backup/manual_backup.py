@@ -86,7 +86,8 @@ class ManualBackup:
             )
             if cluster.companions and not self._request.companions:
                 self._reporter.note(
-                    f"the `companions` of {cluster.name} are not stored, because {foreign}; --with-companions stores them"
+                    f"the control-plane files (`companions`) of {cluster.name} are not included because {foreign}; "
+                    "use --with-companions to include them"
                 )
         else:
             self._own_cluster = cluster
@@ -97,9 +98,9 @@ class ManualBackup:
         recipients = request.companion_recipients or self.settings.companion_recipients
         if request.companion_recipients and not wanted:
             raise errors.Usage(
-                "--companion-recipient works only together with --with-companions",
+                "--companion-recipient requires --with-companions",
                 where="--companion-recipient",
-                next_step="add --with-companions with the files to encrypt, or leave out --companion-recipient",
+                next_step="add --with-companions with the files to encrypt, or omit --companion-recipient",
             )
         companion_recipients(recipients)  # refuses a bad one
         if request.companions:
@@ -201,5 +202,5 @@ def _why_foreign(request: BackupRequest, cluster: Cluster, entry: RepositoryEntr
     named = request.connection
     is_listed = all(share_an_endpoint([endpoint], cluster.endpoints) for endpoint in named.endpoints or ())
     if request.source != LIVE or named.discovery_srv is not None or not is_listed:
-        return "the source is not one of its `endpoints`"
-    return "" if entry in cluster.repositories else "the repository is not one of its `repositories`"
+        return "the source is not one of the cluster's `endpoints`"
+    return "" if entry in cluster.repositories else "the repository is not one of the cluster's `repositories`"

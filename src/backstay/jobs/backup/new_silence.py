@@ -47,8 +47,8 @@ def silenced_repositories(cluster: Cluster, access: Access) -> list[RepositoryCo
     if copies := repositories_of(cluster, access):
         return copies
     raise errors.Usage(
-        f"a silence is stored in the repositories of a cluster, but {cluster.name} is backed up only to plain files",
-        next_step="silence the alerts at their receiver instead",
+        f"silences are stored in a cluster's repositories, but {cluster.name} is backed up only to plain files",
+        next_step="silence the alerts in your alerting system instead",
     )
 
 
@@ -101,6 +101,9 @@ def _publish(configuration: Configuration, cluster: str, silence: Silence, acces
         try:
             action()
         except errors.BackstayError as problem:
-            reporter.warn(f"Prometheus learns of this only from the next run: {problem}", code=problem.kind.code)
+            reporter.warn(
+                f"the Prometheus metrics will not reflect this change until the next run: {problem}",
+                code=problem.kind.code,
+            )
             is_published = False
     return is_published

@@ -25,7 +25,7 @@ lazy from backstay.jobs.backup.destinations import Wiring, promised_to
 lazy from backstay.runtime.workers import ThreadedWorkers
 
 Connect = Callable[[], ConnectionOptions]
-ALLOWED_BY_OPTION = "--allow-unsaved was given"
+ALLOWED_BY_OPTION = "--allow-unsaved was specified"
 """The `override` of `save_before_compaction` for a command with that option."""
 
 
@@ -58,7 +58,7 @@ def save_before_compaction(
     if configuration is None:
         return
     for cluster in _archived_clusters(configuration, options):
-        reporter.note(f"saving the last changes of {cluster.name} before the compaction")
+        reporter.note(f"archiving the latest changes in {cluster.name} before compaction")
         own = access.of(configuration)
         reasons, is_saved = _save_history(cluster, own, options, reporter)
         if not reasons:
@@ -67,12 +67,12 @@ def save_before_compaction(
             why = override or find_urgency(options, SystemClock(), host_root(environment))
             if not why:
                 raise errors.CompactionRefused(
-                    f"etcd was not compacted, because the latest changes of {cluster.name} could not be saved in any repository",
+                    f"etcd was not compacted because the latest changes in {cluster.name} could not be saved to any repository",
                     why="; ".join(f"{copy}: {reason}" for copy, reason in reasons.items()),
                 )
-            reporter.warn(f"compacting changes that no repository contains, because {why}")
+            reporter.warn(f"compacting changes that have not been saved to any repository because {why}")
         for copy, reason in reasons.items():
-            reporter.warn(f"the latest changes could not be saved in {copy} before the compaction: {reason}")
+            reporter.warn(f"the latest changes could not be saved to {copy} before compaction: {reason}")
 
 
 def _was_saved_before(cluster: Cluster, access: Access, options: ConnectionOptions, revision: int) -> bool:

@@ -29,7 +29,7 @@ class AlertFiles(NamedTuple):
         """Create the files. Call this before backstay.toml refers to them."""
         for file, receiver in self.new.items():
             save_secret(file, f"{receiver}\n", state)
-            reporter.note(f"saved the alert receiver in {file}, which other users cannot read")
+            reporter.note(f"saved the alert receiver to {file}, which is not readable by other users")
 
 
 def plan_alert_files(settings: Iterable[str], directory: Path) -> AlertFiles:
@@ -77,7 +77,7 @@ def require_resolved(settings: Sequence[str]) -> None:
     for problem in resolve_receivers(settings).unresolved:
         if not problem.is_denied:
             raise errors.ConfigurationInvalid(
-                "`alert` refers to a file that cannot be used, so alerts would not be delivered",
+                "alerts would not be delivered because `alert` refers to an unusable file",
                 where=str(problem.file),
                 why=problem.why,
                 next_step=advice(ALERT_UNRESOLVED.remedy),
@@ -101,6 +101,6 @@ def protect_receivers(file: Path, state: Path, reporter: Reporter) -> None:
         plan.save(state, reporter)
         rewrite(LocalDisk(), file.resolve(), with_receivers(text, plan.settings).encode())
     reporter.note(
-        f"{file} no longer contains the secret alert receivers. If other people could read it, or it was ever committed to git, "
-        "replace those webhook URLs"
+        f"removed the secret alert receivers from {file}. If the file was readable by other users or was ever "
+        "committed to git, rotate those webhook URLs"
     )

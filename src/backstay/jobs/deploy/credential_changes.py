@@ -110,12 +110,17 @@ def conflict_error(conflicts: Sequence[str], storages: Sequence[Storage], file: 
         for storage in storages
         if storage_variables(storage.scheme, {name: ""})
     ]
-    step = f"to replace the value of a repository, specify it as {own[0]}, and so on" if own else "edit the file"
+    step = (
+        f"to replace a repository's credentials, use repository-specific variables such as {own[0]}"
+        if own
+        else "edit the file"
+    )
     return errors.Usage(
-        f"this shell and the saved credentials differ in {', '.join(conflicts)}",
+        f"the current environment and the saved credentials have different values for {', '.join(conflicts)}",
         where=str(file),
-        why="`deploy` does not replace them with a general variable, which may be a personal key with more rights",
-        next_step=f"{step}. To keep the saved values, unset the variables",
+        why="`deploy` does not overwrite saved credentials from a generic environment variable, which may contain a "
+        "personal key with broader permissions",
+        next_step=f"{step}. To keep the saved values, unset the environment variables",
     )
 
 

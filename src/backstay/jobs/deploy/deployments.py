@@ -82,7 +82,7 @@ def host_path(text: str, option: str) -> PurePosixPath:
     path = PurePosixPath(text)
     if not path.is_absolute() or ".." in path.parts:
         raise errors.Usage(
-            f"{option} is not an absolute path, or contains `..`: {text!r}",
+            f"{option} must be an absolute path that does not contain `..`: {text!r}",
             next_step=f"specify {option} with a path that begins with `/` and does not contain `..`",
         )
     return path

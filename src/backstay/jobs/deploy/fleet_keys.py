@@ -43,8 +43,8 @@ class FleetKeys:
             if kit.root.public in roots:
                 return kit
         raise errors.SigningKeyInvalid(
-            f"a new host needs the recovery kit of the repository {name}",
-            next_step="specify the kit with --root-key FILE; it stays on this machine",
+            f"adding a host requires the recovery kit for repository {name}",
+            next_step="specify the kit with --root-key FILE; it does not leave this machine",
         )
 
     def kit_to_create(self, name: str, location: str, config: str) -> RecoveryKit:
@@ -53,11 +53,11 @@ class FleetKeys:
             return self.founder
         first = "backstay init {} --config {} --new-identity ~/operator.key --recovery-kit ~/recovery-kit.txt"
         raise errors.RepositoryMissing(
-            f"the repository {name} does not exist, and creating it requires a recovery kit",
+            f"repository {name} does not exist, and creating it requires a recovery kit",
             where=location,
             next_step=advice(
-                "if it is on a share, check that the share is mounted. To create it with an existing kit, add --root-key FILE. "
-                "If you do not have a kit yet, run `{}` first",
+                "if it is on a network share, check that the share is mounted. To create it with an existing kit, "
+                "add --root-key FILE. If you do not have a kit yet, run `{}` first",
                 suggest(OWN, first, name, config),
             ),
         )
@@ -78,9 +78,9 @@ class FleetKeys:
             readers = common_recipients(models or self._served_models(kit, places))
         if not readers:
             raise errors.RecipientsTooFew(
-                "a new repository needs a key for daily use besides the recovery kit, but none was found",
-                why="no readable repository of this kit has one that all the others share",
-                next_step="add --recipient operator=age1..., with the public key from the second line of operator.key",
+                "a new repository requires a key for everyday use in addition to the recovery kit, but none was found",
+                why="the readable repositories that use this kit do not have such a key in common",
+                next_step="add --recipient operator=age1..., using the public key from the second line of operator.key",
             )
         recipients = recipients_with_kit(readers, kit)
         require_recipients(recipients)

@@ -113,10 +113,10 @@ class HostRepositories:
                 raise  # otherwise the directory is created with the repository
         except errors.StorageDenied as problem:
             raise problem.restated(
-                f"the new credentials of {name} were not saved, because this host cannot write and read with them",
+                f"the new credentials for {name} were not saved because they do not give this host read and write access",
                 where=problem.where,
                 why=f"{problem.what}: {problem.why}",
-                next_step="grant them access, or specify other credentials",
+                next_step="grant these credentials access, or specify different credentials",
             ) from problem
 
     def put_marker(self, name: str, marker: str) -> bool:
@@ -156,7 +156,9 @@ class HostRepositories:
             refuse_occupied(store)
             for document in (object_names.trust(1), object_names.DESCRIPTION):  # the description completes it
                 if not put_once(store, document, documents[document]):
-                    raise errors.RepositoryExists("another program is creating a repository here", where=store.location)
+                    raise errors.RepositoryExists(
+                        "another process is creating a repository at this location", where=store.location
+                    )
             keep_room(store)
 
     def create_key(self, name: str) -> tuple[str, Mapping[str, bytes]]:
@@ -171,7 +173,7 @@ class HostRepositories:
         with self._opened(name) as (repository, state):
             if not put_once(repository.store, object_names.trust(number), document):
                 raise errors.CommitLost(
-                    f"somebody else has changed the hosts of {name} at the same time", next_step="run the command again"
+                    f"another process modified the host list of {name} concurrently", next_step="run the command again"
                 )
             state.settle(open_repository(repository.store, ()))
             state.pin(repository.description.root)

@@ -296,10 +296,10 @@ class Installation:
         missing = missing_files(self._setup.parsed(text)[1])
         if missing and not installed:
             raise errors.HostsDiffer(
-                f"backstay.toml names {missing[0]}, which this host does not have",
-                why="backstay has found no other certificate for this etcd there",
-                next_step=f"give this host its own {SYSTEM_CONFIGURATION}, with its endpoint and certificates, and run the "
-                "command again",
+                f"backstay.toml refers to {missing[0]}, which does not exist on this host",
+                why="no other certificate for this etcd was found on the host",
+                next_step=f"create a separate {SYSTEM_CONFIGURATION} on this host with its endpoint and certificates, "
+                "then run the command again",
             )
         return None if missing else text
 

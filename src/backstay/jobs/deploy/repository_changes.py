@@ -78,33 +78,33 @@ def require_current_location(name: str, facts: RepositoryFacts) -> None:
 def not_shared(name: str, host: str, location: str) -> errors.BackstayError:
     """Return the error for a host that sees another storage at `location` than the other hosts."""
     return errors.RepositoryMissing(
-        f"{host} does not find the repository {name} where the other hosts do",
+        f"{host} cannot find repository {name} at the location that the other hosts use",
         where=location,
-        next_step="all hosts need the same repositories: mount the share at the same path, or use a bucket",
+        next_step="all hosts must use the same repositories; mount the share at the same path on each host, or use a bucket",
     )
 
 
 def _lost(name: str, host: str, facts: RepositoryFacts) -> errors.BackstayError:
     if facts.remembered_at != facts.location:
         return errors.RepositoryMissing(
-            f"the location of {name} has changed, but the new location has no repository",
+            f"the location of {name} has changed, but there is no repository at the new location",
             where=facts.location,
-            why=f"{host} uses `{facts.remembered_at}`, and a new repository would leave those backups behind",
+            why=f"{host} uses `{facts.remembered_at}`, and a new repository would not contain the existing backups",
             next_step=advice(
-                "restore the old location in backstay.toml, and move the backups with `{}`. To start without them, give the "
-                "repository a new name",
+                "restore the old location in backstay.toml and move the backups with `{}`. To start without them, "
+                "give the repository a new name",
                 suggest(OWN, "backstay copy {} {} --switch", name, facts.location),
             ),
         )
     usual = advice(
-        "if the repository is on a share, mount it. If it has been destroyed, create an empty one: `{}`, where KIT is the "
-        "recovery kit",
+        "if the repository is on a network share, mount it. If it has been destroyed, create an empty one with `{}`, "
+        "where KIT is the recovery kit",
         suggest(OWN, "backstay init {} --root-key KIT --identity operator.key", name),
     )
     return errors.RepositoryMissing(
-        f"the repository {name} no longer exists at its location",
+        f"repository {name} no longer exists at its configured location",
         where=facts.location,
-        why=f"{host} has used it, so `deploy` does not replace it with an empty one",
+        why=f"{host} has used it before, so `deploy` will not replace it with an empty repository",
         next_step=advice("on {}, {}", host, facts.loss_advice or usual),
     )
 
@@ -120,9 +120,9 @@ def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *,
     if facts.has_revoked_key or (not is_recovered and _is_revoked(label, facts.writers)):
         command = suggest(OWN, "sudo backstay admit {} --root-key -", facts.location)
         raise errors.HostRefused(
-            f"{host} has been revoked in the repository {name}, and `deploy` does not readmit it",
+            f"{host} has been revoked in repository {name}, and `deploy` does not readmit revoked hosts",
             next_step=advice(
-                "remove the host from your list of hosts. If it is trustworthy again, run `{}` there, and paste the recovery kit",
+                "remove the host from your host list. If it can be trusted again, run `{}` on it and paste the recovery kit",
                 command,
             ),
         )

@@ -38,7 +38,8 @@ def require_distinct_endpoints(targets: Sequence[Target]) -> None:
             if owners.setdefault(endpoint, target.cluster) != target.cluster:
                 raise errors.Usage(
                     f"this host would back up {endpoint} as both {owners[endpoint]} and {target.cluster}",
-                    next_step="add the name of this host's cluster to the command, or specify each cluster's hosts with --hosts",
+                    next_step="pass the name of this host's cluster to the command, or specify each cluster's hosts "
+                    "with --hosts",
                 )
 
 
@@ -52,14 +53,14 @@ def assign_hosts(entries: Sequence[str], targets: Sequence[Target]) -> dict[Targ
         target = targets[0] if not cluster and len(targets) == 1 else by_name.get(cluster)
         if target is None or not host:
             raise errors.Usage(
-                f"`{entry}` in --hosts does not specify a host and one of the clusters",
+                f"`{entry}` in --hosts does not specify both a host and a configured cluster",
                 why=f"the clusters are: {', '.join(by_name) or 'none'}",
-                next_step="add the name of one cluster to the command, or write each host as CLUSTER=HOST",
+                next_step="pass a cluster name to the command, or specify each host as CLUSTER=HOST",
             )
         if files.setdefault(host, target.file) != target.file or host in assigned.get(target, ()):
             raise errors.Usage(
-                f"--hosts specifies {host} twice, but a host has only one backstay.toml",
-                next_step="specify the host once, or put its clusters into the same file",
+                f"--hosts lists {host} twice, but each host can have only one backstay.toml",
+                next_step="list the host once, or define its clusters in the same file",
             )
         assigned.setdefault(target, []).append(host)
     return assigned

@@ -69,11 +69,13 @@ class TimerCredentials:
             if others and not self._reaches(location, future) and any(self._reaches(location, one) for one in others):
                 example = own_variable(CREDENTIALS[scheme][0], name)
                 return errors.StorageDenied(
-                    f"the scheduled backups could not reach {name}",
+                    f"scheduled backups would be unable to access {name}",
                     where=str(self._file.path),
-                    why=f"they use this file for every {scheme}:// repository, and this shell has other settings",
-                    next_step=f"give {name} its own credentials, in variables such as {example}, or give the saved key access. "
-                    "An endpoint or a region belongs in the location, as in `s3://BUCKET?endpoint=URL`",
+                    why=f"they use this file for every {scheme}:// repository, and the current environment has "
+                    "different settings",
+                    next_step=f"set separate credentials for {name} in environment variables such as {example}, or "
+                    "grant the saved key access. Specify the endpoint or region in the location, as in "
+                    "`s3://BUCKET?endpoint=URL`",
                 )
         return None
 
@@ -82,7 +84,7 @@ class TimerCredentials:
         if not self._may_save:
             return
         if self._file.after_extending(self._given) == self._file.read():
-            reporter.note(f"the backups use the credentials that are already in {self._file.path}")
+            reporter.note(f"backups will use the existing credentials in {self._file.path}")
         self._file.extend(self._given, reporter)
 
     def _reaches(self, location: str, variables: Mapping[str, str]) -> bool:

@@ -87,11 +87,11 @@ class VariablesFile:
             self._link_to_state_directory()
         rewrite(LocalDisk(), self.path.resolve(), content, mode=_MODE)
         if names := ", ".join(name for name, text in new.items() if text):
-            reporter.note(f"saved {names} for the backups in {self.path}, which only root can read")
+            reporter.note(f"saved {names} for scheduled backups in {self.path}, which is readable only by root")
         if expiring := [name for name, text in new.items() if text and name.partition(OWN_VARIABLE)[0] in TEMPORARY]:
             reporter.warn(
-                f"{expiring[0]} is temporary, and backups will fail when it expires: replace it with permanent credentials in "
-                f"{self.path}"
+                f"{expiring[0]} is temporary, so backups will fail when it expires; replace it with permanent "
+                f"credentials in {self.path}"
             )
 
     def _link_to_state_directory(self) -> None:
@@ -147,32 +147,33 @@ def _check_variables(file: Path) -> None:
         text = file.read_bytes().decode()
     except UnicodeDecodeError as problem:
         raise errors.Usage(
-            "the file is not UTF-8, so systemd cannot read it",
+            "systemd cannot read the file because it is not valid UTF-8",
             where=f"{file}:{undecodable_line(problem)}",
             next_step=f"{SAVE_AS_UTF_8} without a byte-order mark (BOM)",
         ) from None
     if text.startswith("\ufeff"):
         raise errors.Usage(
-            "the file begins with a byte-order mark, so systemd cannot read its first line, and may ignore variables",
+            "the file begins with a byte-order mark, so systemd cannot parse its first line and may ignore "
+            "environment variables",
             where=str(file),
             next_step="save the file as UTF-8 without a byte-order mark (BOM)",
         )
     for number, line in enumerate(text.splitlines(), start=1):
         if line.split()[:1] == ["export"]:
             raise errors.Usage(
-                "systemd ignores lines that begin with `export`, so the backups would lack this variable",
+                "systemd ignores lines that begin with `export`, so this variable would not be set for backups",
                 where=f"{file}:{number}",
-                next_step="remove the word `export`: the line may contain only NAME=value",
+                next_step="remove `export`; the line must have the form NAME=value",
             )
         if "\0" in line:
             raise errors.Usage(
-                "systemd cannot read a zero byte, as in a UTF-16 file",
+                "systemd cannot read files that contain NUL bytes, such as UTF-16 files",
                 where=f"{file}:{number}",
                 next_step=f"{SAVE_AS_UTF_8} without a byte-order mark (BOM)",
             )
         if _TRAILING_COMMENT.match(line):
             raise errors.Usage(
-                "systemd treats a comment after a value as part of the value",
+                "systemd treats a trailing comment as part of the value",
                 where=f"{file}:{number}",
-                next_step="move the comment to its own line; if `#` belongs to the value, put the value in quotes",
+                next_step="move the comment to a separate line; if `#` is part of the value, quote the value",
             )

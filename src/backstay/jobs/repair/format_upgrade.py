@@ -52,10 +52,11 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
     plan = FormatUpgrade(location=repository.store.location, before=repository.format, after=NEWEST_FORMAT, hosts=hosts)
     if plan.is_needed and is_only_copy(state_of(access, repository), access):
         raise errors.Usage(
-            "this repository is a copy, and gets its format from its original",
+            "this repository is a copy and inherits its format from the original",
             where=repository.store.location,
-            why="after a switch of its own, it could differ from the original, and take no more copies",
-            next_step="switch the original, and copy it again",
+            why="if it were upgraded separately, it could diverge from the original and could no longer be used as a "
+            "copy target",
+            next_step="upgrade the original, then copy it again",
         )
     return plan
 

@@ -96,9 +96,10 @@ def _open_with_replacements(
         for copy in copies:
             if repository_id(copy) != own_id:
                 raise errors.CopyDiverged(
-                    "this location has no copy of the damaged repository",
+                    "this location does not contain a copy of the corrupt repository",
                     where=copy.location,
-                    next_step="give --copy only for an exact copy; the other repositories of backstay.toml are used anyway",
+                    next_step="use --copy only for an exact copy; the other repositories in backstay.toml are used "
+                    "automatically",
                 )
         state = state_at(access, own_id, view.location)
         on_host = state.root_documents()
@@ -110,8 +111,8 @@ def _open_with_replacements(
         repository = open_repository(view, identities, services=services)
     except (errors.ObjectMissing, *BROKEN) as problem:
         problem.next_step = (
-            "run the command on a host that makes the backups, or name a copy with --copy LOCATION. If neither has the file, "
-            "restore what you need with the recovery kit as --identity, and create a new repository"
+            "run the command on a backup host, or specify a copy with --copy LOCATION. If neither has the file, "
+            "restore what you need by passing the recovery kit to --identity, then create a new repository"
         )
         raise
     return open_repository(view, (*identities, *asked_identities(access, repository)), services=services)
@@ -140,11 +141,12 @@ def _transfers(
             offered = [own for own in offered if any(own.point.cluster == cluster.name for cluster in clusters)]
             readable = [transfer for transfer in offered if readable_facts(source, transfer.point) is not None]
         except errors.BackstayError as problem:
-            reporter.warn(f"{entry.name} may have the lost backups, but cannot be read: {problem}")
+            reporter.warn(f"{entry.name} may contain the lost backups but cannot be read: {problem}")
             continue
         if len(readable) < len(offered):
             reporter.warn(
-                f"{entry.name} has lost backups that no given key decrypts; to take them, add --identity FILE"
+                f"{entry.name} contains lost backups that none of the specified keys can decrypt; add --identity FILE "
+                "to recover them"
             )
         transfers += readable
     return tuple(sorted(transfers, key=lambda transfer: transfer.point.time))

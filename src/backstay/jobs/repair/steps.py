@@ -132,7 +132,7 @@ class Repair:
                 self.result.transferred.append(outcome)
             else:
                 self.result.warnings.append(
-                    f"the backup {transfer.point.id} could not be taken from {transfer.name}: {outcome}"
+                    f"backup {transfer.point.id} could not be recovered from {transfer.name}: {outcome}"
                 )
 
     def _back_up(self, repository: Repository) -> None:
@@ -140,14 +140,14 @@ class Repair:
         request, cluster, warnings = self._request, self._cluster, self.result.warnings
         is_named = request.source or request.connection.names_etcd or configured_cluster(self._access.named, cluster)
         if not cluster or not is_named:
-            warnings.append("no full backup was made; to make it, run the command with --from live --cluster NAME")
+            warnings.append("a full backup was not taken; to take one, run the command with --from live --cluster NAME")
             return
         request = replace(request, cluster=cluster, source=request.source or LIVE)
         options = BackupOptions(full_because="the repository was repaired")
         try:
             report = ManualBackup(request, self._access, self._reporter).create(repository, options, self._progress)
         except errors.BackstayError as problem:
-            warnings.append(f"no full backup was made: {problem}; to try again, run the command with --from live")
+            warnings.append(f"the full backup failed: {problem}; to retry, run the command with --from live")
             return
         self.result.full_backup = report.point.manifest
         findings = (*report.findings, *break_findings(repository, name_of(repository, self._access), cluster))
@@ -215,19 +215,20 @@ class Repair:
         if verified.points and (
             why := store_fact(repository, state_of(self._access, repository), verified, str(Level.REBUILT))
         ):
-            self.result.warnings.append(f"the result of the verification was not stored in the repository: {why}")
+            self.result.warnings.append(f"the verification result was not stored in the repository: {why}")
         self.result.left += [str(finding) for finding in verified.all_findings if finding.severity is Severity.ERROR]
 
 
 def _unrepairable(planned: PlannedRepair) -> list[str]:
     left = [
-        f"the key file `{name}` is damaged; run the command again with another key as --identity, such as the recovery kit"
+        f"the key file `{name}` is corrupt; run the command again with a different --identity, such as the recovery kit"
         for name in planned.plan.needs_identity
     ]
     if planned.is_copy and (planned.plan.loses_data or planned.plan.new_slots or planned.plan.bring_back):
         raise errors.Usage(
-            "this copy of a repository is damaged, and only files of its original can repair it",
+            "this repository copy is corrupt and can be repaired only from its original",
             where=planned.repository.store.location,
-            next_step="name the original with --copy LOCATION; if that is damaged too, repair it, and copy it again",
+            next_step="specify the original with --copy LOCATION; if the original is also corrupt, repair it and "
+            "copy it again",
         )
     return left

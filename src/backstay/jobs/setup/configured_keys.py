@@ -74,9 +74,9 @@ def setup_keys(
         kit = Kits([kit_file]).of(repository).keys
     if kit is None and any(one.trust.root for one in written.values()):
         raise errors.SigningKeyInvalid(
-            "a further repository needs the recovery kit",
-            why="the kit has replaced another one, and therefore opens only repositories that it has signed",
-            next_step="add --root-key FILE; with `--root-key -`, you can paste the kit",
+            "adding a repository requires the recovery kit",
+            why="this kit replaced an earlier one, so it works only with repositories that it has signed",
+            next_step="add --root-key FILE, or use `--root-key -` to paste the kit",
         )
     own = repository.trust.writer(state_of(access, repository).signing_key().public)
     served = tuple(entry.location for entry, one in written.items() if kit and kit.root.public in one.roots)

@@ -32,7 +32,7 @@ from backstay.text.plural import enumerated
 
 _MARK = "# Made by `backstay recipient replace`.\n"
 """The last line of a new key file. Any other file with such a name may have the very key that is to be replaced."""
-_OTHER_DIRECTORY = "name an empty directory for the new keys with --keys DIR"
+_OTHER_DIRECTORY = "specify an empty directory for the new keys with --keys DIR"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -161,9 +161,9 @@ def settings_with(publics: Collection[str], configuration: Configuration | None)
 def _original(place: RepositoryPlace, copies: AllCopies) -> Repository:
     if is_only_copy(place.state, copies.access_to(place.name)):
         raise errors.Usage(
-            "this repository is a copy, and gets its keys from its original",
+            "this repository is a copy and inherits its keys from the original",
             where=place.repository.store.location,
-            next_step="replace the keys of the original, and copy it again",
+            next_step="replace the keys in the original, then copy it again",
         )
     return place.repository
 
@@ -179,8 +179,8 @@ def _labels(names: Sequence[str], repositories: Collection[Repository]) -> list[
             label = RECOVERY_LABEL
         if label not in {*present, RECOVERY_LABEL}:
             raise errors.Usage(
-                f"there is no repository and no key with the name `{name}`",
-                next_step=f"name one of these keys: {enumerated(sorted({*present, RECOVERY_LABEL}))}",
+                f"there is no repository or key named `{name}`",
+                next_step=f"specify one of these keys: {enumerated(sorted({*present, RECOVERY_LABEL}))}",
             )
         labels.append(label)
     return list(dict.fromkeys(labels))
@@ -205,7 +205,7 @@ def _new_kit(file: Path, repositories: Collection[Repository], copies: AllCopies
         locations = map(copies.full_location_of, copies.repository_names)
         text = kit_text(kit, "backstay", locations, now) + _MARK
     if not kit.is_replacement:
-        raise errors.TargetExists(f"the keys in `{file}` were changed", next_step=_OTHER_DIRECTORY)
+        raise errors.TargetExists(f"the keys in `{file}` have been modified", next_step=_OTHER_DIRECTORY)
     in_files = {identity.public for identity in given}
     offline = (recipient for recipient in _all_recipients(repositories) if recipient.offline)
     old = {recipient.public for recipient in offline if is_of_kit(recipient) or recipient.public in in_files}
@@ -221,8 +221,8 @@ def _new_identity(label: str, directory: Path, repositories: Collection[Reposito
     old = frozenset(recipient.public for recipient in _all_recipients(repositories) if recipient.label == label)
     if present[0].is_service:
         raise errors.Usage(
-            f"`{label}` is a key in a key service, where backstay cannot make another one",
-            next_step="take the person's access away in that service, or remove this recipient",
+            f"`{label}` is managed by a key service, so backstay cannot generate a replacement",
+            next_step="revoke the user's access in that service, or remove this recipient",
         )
     if present[0].passphrase is not None:
         return _new_passphrase(present, old, passphrase)
@@ -231,14 +231,14 @@ def _new_identity(label: str, directory: Path, repositories: Collection[Reposito
         identity = read_identities(text, str(file))[0]
     else:
         identity = identity_of(os.urandom(32))
-        text = f"# opens the backups of backstay\n# public key: {identity.public}\n{identity.secret}\n{_MARK}"
+        text = f"# private key for backstay backups\n# public key: {identity.public}\n{identity.secret}\n{_MARK}"
     recipient = replace(present[0], public=identity.public)
     return NewKey(recipient=recipient, identity=identity, old=old - {identity.public}, file=file, text=text)
 
 
 def _new_passphrase(present: Sequence[TrustedRecipient], old: frozenset[str], passphrase: str) -> NewKey:
     if not passphrase:
-        raise errors.Usage("the new passphrase is missing", next_step="add --passphrase, and type the new one")
+        raise errors.Usage("a new passphrase is required", next_step="add --passphrase and enter the new passphrase")
     for recipient in present:
         if recipient.passphrase and (identity := recipient.passphrase.identity(passphrase)).public == recipient.public:
             return NewKey(recipient=recipient, identity=identity, old=old - {identity.public})
@@ -254,7 +254,7 @@ def _saved_text(file: Path) -> str:
     text = read_identity(file)
     if _MARK not in text:
         raise errors.TargetExists(
-            f"the key file `{file}` exists, and this command does not overwrite keys", next_step=_OTHER_DIRECTORY
+            f"the key file `{file}` already exists and will not be overwritten", next_step=_OTHER_DIRECTORY
         )
     return text
 
@@ -274,7 +274,8 @@ def _refuse_used(key: NewKey, repositories: Collection[Repository], kits: Kits, 
             is_used |= key.kit.root.public in repository.former_roots
     if is_used:
         raise errors.TargetExists(
-            f"`{key.file or key.recipient.label}` has a key of an earlier replacement", next_step=_OTHER_DIRECTORY
+            f"`{key.file or key.recipient.label}` contains a key from an earlier replacement",
+            next_step=_OTHER_DIRECTORY,
         )
 
 
@@ -288,4 +289,4 @@ def _save(key: NewKey) -> None:
         LocalDisk().sync_directory(key.file.parent.parent)
         write_durable(LocalDisk(), key.file, key.text.encode())
     if read_identity(key.file) != key.text:
-        raise errors.TargetExists(f"another program has changed `{key.file}`", next_step=_OTHER_DIRECTORY)
+        raise errors.TargetExists(f"another process modified `{key.file}`", next_step=_OTHER_DIRECTORY)

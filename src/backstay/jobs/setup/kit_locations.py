@@ -18,7 +18,7 @@ def add_to_kit(kit: KitFile, location: str, reporter: Reporter) -> None:
         return
     line = recovery_line(location, has_identity=bool(kit.keys.identities))
     if kit.locations and is_lasting(str(kit.path)) and _rewrite(kit.path.expanduser().resolve(), location, line):
-        reporter.note(f"added this line to {kit.path}; add it to the paper copy too: {line}")
+        reporter.note(f"added this line to {kit.path}; also add it to your printed copy: {line}")
     else:
         reporter.note(f"add this line to the recovery kit: {line}")
 

@@ -144,7 +144,7 @@ def _prepare_storage(location: str, options: InitOptions, access: Access, report
 
 def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
     """The text of an identity file, which age can read too."""
-    head = f"# opens the backstay repository {made.repository.id}\n# public key: {identity.public}\n"
+    head = f"# private key for the backstay repository {made.repository.id}\n# public key: {identity.public}\n"
     return f"{head}{identity.secret}\n".encode()
 
 

@@ -96,7 +96,7 @@ def for_each_cluster[Result](
         own = replace(access, config=str(file)).of(configuration)
         chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
         if not chosen:
-            reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
+            reporter.warn(f"{file} does not define any clusters; add a [clusters.NAME] section for each cluster")
         wiring = replace(Wiring.of(own, reporter), reads_only_new=True)
         shell = current_shell()
         with typed_in(shell._replace(config=str(file) if access.config or shell.config else "")):  # not their directory
@@ -106,9 +106,9 @@ def for_each_cluster[Result](
             jobs.append(partial(of_cluster, configured, replace(wiring, config=config)))
     if cluster and not jobs:
         raise errors.Usage(
-            f"none of the configuration files has a cluster called `{cluster}`",
+            f"none of the configuration files defines a cluster named `{cluster}`",
             where=access.config,
-            next_step="with --cluster, give the NAME of a section [clusters.NAME] in one of these files",
+            next_step="set --cluster to the NAME of a [clusters.NAME] section in one of these files",
         )
     return of_all_clusters(jobs)
 
@@ -234,7 +234,7 @@ def _lacking(copies: Sequence[ConfiguredCopy]) -> list[Finding]:
     """The companions that the next backup would lack, and the keys that the archive lacks."""
     archived = (copy.settings for copy in copies if isinstance(copy, RepositoryCopy) and copy.settings.has_archive)
     changed = {path for settings in archived for path in changed_keys(settings, (ENCRYPTION,))}
-    evidence = "it has changed, and no backup has it yet"
+    evidence = "it has changed and has not been backed up yet"
     return [*lacking_files(copies[0].settings), *(KEYS_CHANGED.at(path, evidence) for path in sorted(changed))]
 
 
@@ -291,7 +291,7 @@ def unstarted_backups(cluster: Cluster, access: Access, newest: datetime | None,
         return []
     *admit, deploy = setup_commands(cluster, access)
     lacking, commands = ("timer", [deploy]) if has_keys else ("signing key", [*admit, deploy])
-    evidence = f"this machine was rebuilt on {rebuilt:%Y-%m-%d}, and makes no backups, because it has no {lacking}"
+    evidence = f"this machine was rebuilt on {rebuilt:%Y-%m-%d} and is not taking backups because it has no {lacking}"
     remedy = ". Then ".join(filter(None, (mount_first(cluster), f"run `{in_a_row(commands)}`")))
     return [Problem(code=errors.RecoveryUnfinished.kind.code, evidence=evidence, remedy=remedy)]
 
@@ -314,7 +314,9 @@ def lockout_findings(cluster: Cluster, access: Access, now: datetime) -> list[Fi
         return []
     with suppress(OSError, errors.BackstayError):  # only root can read the journals
         if awaited_pki(LocalHost(access.root), LocalDisk(), now) is not None:
-            finding = PKI_NOT_RESTORED.at("this host", "it does not have the saved CA and service account signing key")
+            finding = PKI_NOT_RESTORED.at(
+                "this host", "it does not have the backed-up CA and service account signing key"
+            )
             is_accepted = finding.code in cluster.accept_warnings
             return [replace(finding, severity=Severity.NOTE) if is_accepted else finding]
     return []

@@ -108,9 +108,9 @@ def _warning(cluster: str, reported: Sequence[KeyFile], present: Collection[str]
     names = enumerated(dict.fromkeys(os.path.basename(file.path) for file in shown))
     directories = enumerated(dict.fromkeys(os.path.dirname(file.path) for file in shown))
     if remaining:
-        evidence = f"losing this host could make the backups unreadable, because no copy of {names} in {directories} was tested"
+        evidence = f"no copy of {names} in {directories} has been tested, so losing this host could make the backups unreadable"
         return KEYS_ON_HOST.at(cluster, evidence)
-    evidence = f"the backups may be unreadable, because {names} disappeared from {directories} before a copy was tested"
+    evidence = f"the backups may be unreadable because {names} disappeared from {directories} before a copy was tested"
     return KEYS_ON_HOST.at(cluster, evidence, remedy=advice(_AFTER_DELETION))
 
 
@@ -119,7 +119,7 @@ def _note(present: Collection[str], configuration_file: Path, remedy: str) -> It
         return
     prefix = f"{configuration_file.resolve().parent}/"
     subject = (
-        f"beside {configuration_file.name}" if all(path.startswith(prefix) for path in present) else "on this host"
+        f"next to {configuration_file.name}" if all(path.startswith(prefix) for path in present) else "on this host"
     )
     names = ", ".join(path.removeprefix(prefix) for path in sorted(present))
     yield Finding(KEYS_ON_HOST.code, Severity.NOTE, subject, names, advice(remedy or KEYS_ON_HOST.remedy))

@@ -30,8 +30,10 @@ def remembered_troubles(last_backups: Iterable[LastBackup], access: Access, host
 def _troubles(last: LastBackup, access: Access, host: Host) -> Iterator[Finding]:
     folder = Path(last.location.removeprefix("file://"))
     if not folder.is_absolute():  # the options and the credentials of a remote storage are not remembered
-        check = advice("check it with `backstay status REPO`, or name it in backstay.toml")
-        finding = COPY_UNREACHABLE.at(last.location, "it was not read, because no backstay.toml names it", remedy=check)
+        check = advice("check it with `backstay status REPO`, or add it to backstay.toml")
+        finding = COPY_UNREACHABLE.at(
+            last.location, "it was not checked because it is not configured in any backstay.toml", remedy=check
+        )
         yield replace(finding, severity=Severity.NOTE)
         return
     statuses = outcome(lambda: _read(folder, last.cluster, access, host))
@@ -44,12 +46,12 @@ def _troubles(last: LastBackup, access: Access, host: Host) -> Iterator[Finding]
 
 def _read(folder: Path, cluster: str, access: Access, host: Host) -> list[ClusterStatus]:
     if is_below(folder, host.silent_mounts()):
-        raise errors.StorageUnreachable("the server of its file system does not answer")
+        raise errors.StorageUnreachable("its file server is not responding")
     statuses = []
     if file_status.exists(folder / DESCRIPTION):
         statuses = read_status(str(folder), cluster, access, SilentReporter()).clusters
     elif file_status.is_dir(folder):
         statuses = read_plain_status(str(folder), cluster, access)
     if not statuses:
-        raise errors.SourceNotFound("this host has saved backups there, but they are gone")
+        raise errors.SourceNotFound("the backups that this host stored there are missing")
     return statuses

@@ -100,7 +100,9 @@ def repository_reports(
             ]
     statuses = read_status(location, cluster, access, SilentReporter()).clusters
     if cluster and not statuses:
-        raise errors.PointNotFound(f"the repository has no backup of a cluster called `{cluster}`", where=location)
+        raise errors.PointNotFound(
+            f"the repository does not contain any backups of a cluster named `{cluster}`", where=location
+        )
     return [
         make_report(status, {location: records.get(status.cluster, unrecorded)}, period.since, until=period.until)
         for status in statuses

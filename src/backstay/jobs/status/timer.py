@@ -57,8 +57,8 @@ def timer_note(cluster: Cluster, access: Access, newest: datetime | None, interv
     times = [datetime.fromtimestamp(trace.stat().st_mtime, UTC) for trace in traces if os.path.exists(trace)]
     if not times or (newest is not None and newest > max(times) + interval):
         return None
-    remedy = advice("to install it again, {}", _deploy_again(cluster, access))
-    return TIMER_REMOVED.at("this host", "its timer was removed", remedy=remedy)
+    remedy = advice("to reinstall it, {}", _deploy_again(cluster, access))
+    return TIMER_REMOVED.at("this host", "its backup timer was removed", remedy=remedy)
 
 
 def _slowness(timer: Path, cluster: Cluster, access: Access) -> Finding | None:
@@ -68,7 +68,7 @@ def _slowness(timer: Path, cluster: Cluster, access: Access) -> Finding | None:
     wanted = deployment_from(access.configuration, cluster).timer_minutes
     if installed <= wanted:
         return None
-    evidence = f"starts every {installed} min, but should every {wanted} min"
+    evidence = f"runs every {installed} min instead of every {wanted} min"
     return TIMER_SLOW.at(timer.name, evidence, remedy=_deploy_again(cluster, access))
 
 

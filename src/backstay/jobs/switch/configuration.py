@@ -18,7 +18,7 @@ from backstay.resolve.change_lock import locked_directory
 from backstay.resolve.repositories import Access, opened_store, state_of
 from backstay.resolve.repository_names import Named
 
-_BY_HAND = "copy without --switch, and change the location in the file yourself"
+_BY_HAND = "copy without --switch, then update the location in the file manually"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,10 +50,10 @@ class Move:
 def plan_move(named: Named | None, target: str) -> Move:
     """Plan the change of backstay.toml. Raises `Usage` now, before anything is copied."""
     if named is None:
-        raise errors.Usage("--switch needs the name of a repository in backstay.toml", next_step=_BY_HAND)
+        raise errors.Usage("--switch requires the name of a repository in backstay.toml", next_step=_BY_HAND)
     file = named.file.resolve()
     if not os.access(file.parent, os.W_OK):
-        raise errors.Usage(f"this user cannot change `{file}`", next_step="run the command with sudo")
+        raise errors.Usage(f"you do not have permission to modify `{file}`", next_step="run the command with sudo")
     where = parse_location(target)
     location = os.path.abspath(where.path) if where.scheme == "file" else target
     try:
@@ -63,20 +63,22 @@ def plan_move(named: Named | None, target: str) -> Move:
     parsed = read(text.encode())
     if parsed.mistakes:
         mistake = parsed.mistakes[0]
-        raise errors.Usage(f"{named.entry.name} cannot move there", why=mistake.problem, next_step=mistake.suggestion)
+        raise errors.Usage(
+            f"{named.entry.name} cannot be moved to that location", why=mistake.problem, next_step=mistake.suggestion
+        )
     move = Move(source=named, location=location, file=file, text=text, configuration=parsed.require(str(file)))
     if other := _repository_at(move.configuration, move):
         raise errors.Usage(
-            f"{move.name} cannot move to `{location}`, because {other} receives backups there",
+            f"{move.name} cannot be moved to `{location}` because {other} already uses that location",
             where=str(file),
             next_step="choose an empty location",
         )
     for entry in named.configuration.repositories.values():
         if not move.is_done and _is_inside(location, entry.location):
             raise errors.Usage(
-                f"{move.name} cannot move to `{location}`, because that is inside the location of {entry.name}",
+                f"{move.name} cannot be moved to `{location}` because it is inside the location of {entry.name}",
                 where=str(file),
-                why=f"deleting or losing `{entry.location}` would delete the moved backups too",
+                why=f"deleting or losing `{entry.location}` would also destroy the moved backups",
                 next_step=f"choose an empty location outside `{entry.location}`",
             )
     return move
@@ -93,11 +95,11 @@ def revalidate(move: Move) -> Move:
     elif current.state_dir != move.configuration.state_dir:
         conflict = "`state_dir` was changed"
     elif not {cluster.name for cluster in current.clusters_of(move.name)} <= set(move.clusters):
-        conflict = f"another cluster has started to use {move.name}"
+        conflict = f"another cluster has started using {move.name}"
     else:
         return plan_move(Named(entry, current, move.source.file), move.location)
     raise errors.Usage(
-        f"{move.name} was not switched, because backstay.toml changed during the copy",
+        f"{move.name} was not switched because backstay.toml changed during the copy",
         where=str(move.file),
         why=conflict,
         next_step="check the file, and run the command again if you still want to move the repository",

@@ -127,7 +127,7 @@ class Switch:
             destination=target.store.location,
         )
         if key is None:
-            self._reporter.note(f"{NOT_RECORDED}, because this host is not admitted")
+            self._reporter.note(f"{NOT_RECORDED} because this host is not authorised to write to the repository")
             return
         for cluster in sorted(self._move.clusters):
             if not record(target, cluster, [entry], key):
@@ -153,7 +153,7 @@ class Switch:
             try:
                 stack.enter_context(journal.lock(is_maintainer=is_maintainer))
             except errors.RunAtWork:
-                self._reporter.note("waiting for another run on this host to end")
+                self._reporter.note("waiting for another run on this host to finish")
                 stack.enter_context(journal.lock(is_maintainer=is_maintainer, waits=True))
 
     @contextmanager
@@ -173,7 +173,7 @@ class Switch:
     def _leave_note(self) -> str:
         key = self._signing_key()
         if key is None:
-            return "this host has no key to sign it"
+            return "this host does not have a key to sign it"
         try:
             put_forwarding(self._source, self._full_location, key, SystemClock().now())
         except errors.BackstayError as problem:

@@ -32,16 +32,16 @@ class Rule:
         """The rule in `text`: `15m:7d` is every 15 minutes for 7 days. Raises `ValueError`, also if the two periods are swapped."""
         every, colon, within = text.partition(":")
         if text.isdecimal() and int(text):
-            raise ValueError(f"rules count time and not backups: write 1d:{text}d to keep {text} daily backups")
+            raise ValueError(f"rules specify durations, not backup counts; use 1d:{text}d to keep {text} daily backups")
         if not colon:
             raise ValueError(
-                f"{text!r} is not a rule such as 15m:7d, which keeps one backup of every 15 minutes for 7 days"
+                f"{text!r} is not a valid rule; for example, 15m:7d keeps one backup per 15 minutes for 7 days"
             )
         rule = cls(Period.parse(every), Period.parse(within))
         if rule.every.length > rule.within.length:
             raise ValueError(
-                f"{text!r} has its two times in the wrong order: "
-                f"write {rule.within}:{rule.every} to keep one backup of every {rule.within} for {rule.every}"
+                f"the durations in {text!r} are in the wrong order; use {rule.within}:{rule.every} to keep one backup "
+                f"per {rule.within} for {rule.every}"
             )
         return rule
 
@@ -104,7 +104,7 @@ class Policy:
         if self.minimum_points < 1:
             raise ValueError("a retention policy must keep at least one backup")
         if min(self.all_within, self.minimum_span, self.lineage_grace) < timedelta(0):
-            raise ValueError("the times of a retention policy must not be negative")
+            raise ValueError("the durations in a retention policy must not be negative")
 
     @property
     def window(self) -> timedelta:
