@@ -1,4 +1,4 @@
-# Installs and deploys backstay on the hosts of the group `etcd`. docs/guide/fleet.md describes the inventory.
+# Installs and deploys backstay on the hosts in the `etcd` group. See docs/guide/fleet.md for the inventory format.
 - name: Back up etcd with backstay
   hosts: etcd
   gather_facts: false

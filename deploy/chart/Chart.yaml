@@ -1,6 +1,6 @@
 apiVersion: v2
 name: backstay
-description: Verified backups of the cluster's etcd, stored where you choose, and the proof that they restore
+description: Verified etcd backups with automated restore tests, on the storage of your choice
 type: application
 # `make version` writes the version of backstay into both.
 version: 0.10.0

@@ -1,11 +1,11 @@
-# Backs up the etcd of this cluster. Required: `image.repository` and `configuration`.
+# Default values for backing up this cluster's etcd. Required values: `image.repository` and `configuration`.
 
-# The image of backstay, including the registry, such as registry.example/backstay. Unless given, the tag is the version of the chart.
+# The backstay image, including the registry, such as registry.example/backstay. The tag defaults to the chart version.
 image:
   repository: ""
   tag: ""
 
-# What is backed up, where to, and what you are promised: backstay.toml, with the same keys, as YAML. For example:
+# The clusters, repositories and backup policy. This is backstay.toml in YAML form, with the same keys. For example:
 #
 #   configuration:
 #     repositories:
@@ -18,108 +18,108 @@ image:
 #         key: /etc/kubernetes/pki/etcd/healthcheck-client.key
 #         tier: production
 #         repositories: [far]
-#         companions: [kubeadm]   # also save the control-plane files
-#         keep_changes: 7d        # also save every change between two backups
-#         maintain: true          # also run a drill each day, and delete expired backups
+#         companions: [kubeadm]   # also back up the control-plane files
+#         keep_changes: 7d        # also archive all changes between backups
+#         maintain: true          # also run a daily drill (restore test) and delete expired backups
 #
-# A webhook URL must not be in the ConfigMap. Write `alert: file:/run/secrets/backstay-alerts/alert-1`, and put the URL into the
-# key alert-1 of the Secret backstay-CLUSTER-alerts. The chart replaces a URL in `alert` with such a reference.
+# Webhook URLs must not be stored in the ConfigMap. Set `alert: file:/run/secrets/backstay-alerts/alert-1` and store the URL under the
+# key alert-1 of the Secret backstay-CLUSTER-alerts. The chart replaces any URL in `alert` with a file reference.
 #
-# Or the file itself: helm install ... --set-file configuration=backstay.toml
+# Alternatively, pass the file directly: helm install ... --set-file configuration=backstay.toml
 configuration:
 
-# The cluster to back up, if the configuration has several.
+# The cluster to back up, if the configuration defines more than one.
 cluster: ""
 
-# Existing Secrets in the namespace of the release. The chart creates none.
+# Names of existing Secrets in the release namespace. The chart does not create any Secrets.
 secrets:
-  # Variables with the credentials of the storages, such as AWS_ACCESS_KEY_ID. Needed for buckets, SFTP and etcd's password; unless
-  # given, the Secret has the name of the CronJob, backstay-CLUSTER.
+  # Secret with credentials as environment variables, such as AWS_ACCESS_KEY_ID. Required for buckets, SFTP and the etcd
+  # password. Defaults to the name of the CronJob, backstay-CLUSTER.
   credentials: ""
-  # Its file signing.key signs backups. Not needed on nodes that have a key in `stateDir`.
+  # Secret with the signing key (signing.key). Not required on nodes that have a key in `stateDir`.
   signingKey: ""
-  # Its file operator.key decrypts backups. With it, a second CronJob runs drills and deletes expired backups. Whoever can
-  # read this Secret can read every backup: a host outside of the cluster is a safer place for maintenance.
+  # Secret with the private key (operator.key). If set, a second CronJob runs drills and deletes expired backups. Anyone who can
+  # read this Secret can decrypt every backup, so it is safer to run maintenance on a host outside the cluster.
   identity: ""
-  # The credentials of the registry with the image.
+  # Image pull Secret.
   pull: ""
-  # Its files appear in /run/secrets/backstay-files, such as a key file of Google or the CA of Vault.
+  # Secret with additional files to mount at /run/secrets/backstay-files, such as a Google Cloud key file or a Vault CA certificate.
   files: ""
-  # The password of `user` in the configuration, as SECRET/KEY: etcd/etcd-root-password.
+  # Password for the configured etcd `user`, as SECRET/KEY, such as etcd/etcd-root-password.
   password: ""
-  # For an etcd behind a Service: the files with these names in the configuration, each as SECRET/KEY.
+  # For etcd behind a Service: the TLS files for the configuration keys of the same names, each as SECRET/KEY.
   cacert: ""
   cert: ""
   key: ""
 
-# For an etcd behind a Service, whose endpoint is http://SERVICE.NAMESPACE.svc:2379. The pods are then ordinary ones, which pass the
-# Pod Security level `restricted`. They need `secrets.signingKey`; unless given, that Secret is backstay-CLUSTER-signing.
+# Settings for etcd behind a Service (endpoint http://SERVICE.NAMESPACE.svc:2379). In this mode, the pods are unprivileged and meet
+# the `restricted` Pod Security level. They require `secrets.signingKey`, which defaults to backstay-CLUSTER-signing.
 service:
-  # The image of that etcd, which the drills start. Needs Kubernetes 1.29.
+  # The etcd image to use for drills (restore tests). Requires Kubernetes 1.29 or later.
   etcdImage: ""
-  # The existing claim with a repository that is a directory.
+  # Name of an existing PVC that contains a directory repository.
   backupsClaim: ""
-  # The class of the claim for backstay's state.
+  # StorageClass for the PVC that stores backstay's state.
   storageClass: ""
-  # The user of the pods. With `backupsClaim`, take the user of etcd, as which a recovery reads the backups.
+  # User ID of the pods. If you set `backupsClaim`, use etcd's user ID, because a recovery reads the backups as that user.
   runAs: 1001
 
-# For workload identities, such as `eks.amazonaws.com/role-arn`, and the label `azure.workload.identity/use: "true"`.
+# Annotations and labels for workload identity, such as `eks.amazonaws.com/role-arn` or `azure.workload.identity/use: "true"`.
 serviceAccount:
   annotations: {}
 podLabels: {}
 podAnnotations: {}
-# Annotations of the CronJobs, the Deployment and the DaemonSet, such as `argocd.argoproj.io/sync-wave`.
+# Annotations for the CronJobs, the Deployment and the DaemonSet, such as `argocd.argoproj.io/sync-wave`.
 annotations: {}
-# Further environment variables of the backstay containers, in the format of a container's `env` and `envFrom`.
+# Additional environment variables for the backstay containers, in the format of a container's `env` and `envFrom`.
 extraEnv: []
 extraEnvFrom: []
-# Resolve the names of Services, such as an Alertmanager in the cluster. Then all names depend on the DNS of the cluster.
+# Use cluster DNS to resolve Service names, such as an in-cluster Alertmanager. All name resolution then depends on cluster DNS.
 clusterDNS: false
 
-# Run only on this node, so that every run finds the same `stateDir`. Recommended with several control planes.
+# Pin the pods to this node so that every run uses the same `stateDir`. Recommended if you have several control-plane nodes.
 node: ""
-# Keys of further taints of the nodes with etcd. Those of kubeadm, k3s, RKE2 and OpenShift are tolerated.
+# Additional taint keys to tolerate on the etcd nodes. The kubeadm, k3s, RKE2 and OpenShift taints are tolerated by default.
 tolerate: []
-# Further tolerations, and further labels that a node must have, in the format of a pod's spec.
+# Additional tolerations and node selector labels, in pod spec format.
 tolerations: []
 nodeSelector: {}
 # Replaces the default affinity, which selects the nodes with the etcd or control-plane role.
 affinity: {}
 # The default is system-cluster-critical for the pods on etcd nodes in kube-system, and none otherwise.
 priorityClassName: ""
-# When to check whether a backup is due, in the format of cron. Unless given, it follows from the tier.
-# The times of the backups themselves are `schedule` and `timezone` of the tier in `configuration`.
+# Cron schedule for checking whether a backup is due. By default, it is derived from the tier.
+# To set the backup times themselves, use the tier's `schedule` and `timezone` in `configuration`.
 schedule: ""
 
-# The directory of the node for its signing keys, and for what backstay remembers. Unless given, it is `state_dir` of the
-# configuration, or /var/lib/backstay.
+# Directory on the node for its signing keys and backstay's state. Defaults to `state_dir` in the
+# configuration, or to /var/lib/backstay.
 stateDir: ""
-# The directory of the node in which node_exporter looks for *.prom files: backstay writes its metrics there. Unless
-# given, it is `metrics_dir` of the configuration.
+# Directory on the node to which backstay writes its metrics (*.prom files) for node_exporter's textfile collector.
+# Defaults to `metrics_dir` in the configuration.
 metricsDir: ""
 
-# The memory limit of a container, and the size of its temporary volume, which needs three times the size of etcd's database for a drill.
+# Container memory limit and scratch volume size. A drill requires scratch space of three times the etcd database size.
 memory: 1Gi
 scratch: 16Gi
-# A CPU limit, such as 1 or 500m, if a quota of the namespace demands one. It slows backups down.
+# CPU limit, such as 1 or 500m. Set it only if a namespace quota requires one, because it slows down backups.
 cpu: ""
-# The requests and limits of the backstay containers. They override `memory`, `cpu` and the default requests, which are
+# Resource requests and limits for the backstay containers. They override `memory`, `cpu` and the default requests, which are
 # {cpu: 100m, memory: 256Mi, ephemeral-storage: 64Mi}.
 resources: {}
 
-# For Prometheus and Grafana in the same cluster.
+# Integration with Prometheus and Grafana in the same cluster.
 monitoring:
-  # A ServiceMonitor, and node_exporter on the nodes with etcd, which serves the files in `metricsDir`. Not needed if the nodes
-  # have a node_exporter that reads this directory.
+  # Create a ServiceMonitor and run node_exporter on the etcd nodes to serve the files in `metricsDir`. Not required if the nodes
+  # already run a node_exporter that reads this directory.
   serviceMonitor: false
   exporter: quay.io/prometheus/node-exporter:v1.9.1
-  # The alert rules (PrometheusRule), once for all clusters that report to the same Prometheus.
+  # Create the alerting rules (PrometheusRule). Enable this only once for all clusters that report to the same Prometheus.
   rules: false
-  # The board for Grafana, as a ConfigMap that the sidecar of Grafana's chart loads.
+  # Create the Grafana dashboard as a ConfigMap for the Grafana chart's sidecar to load.
   dashboard: false
-  # Labels by which your Prometheus selects monitors and rules, such as `release: kube-prometheus-stack`.
+  # Labels that your Prometheus uses to select ServiceMonitors and rules, such as `release: kube-prometheus-stack`.
   labels: {}
 
-# The rights for OpenShift (SecurityContextConstraints). On a running OpenShift they are created in any case.
+# Create the SecurityContextConstraints for OpenShift. They are always created when the chart is installed on OpenShift.
 openshift: false

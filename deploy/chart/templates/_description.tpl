@@ -4,7 +4,7 @@ Each definition returns JSON.
 */}}
 
 {{- define "backstay.configuration" -}}
-{{- $configuration := required "set `configuration`: what to back up, and where to (see values.yaml)" .Values.configuration -}}
+{{- $configuration := required "set `configuration` to specify what to back up and where to store it (see values.yaml)" .Values.configuration -}}
 {{- if kindIs "string" $configuration -}}
   {{- $configuration = fromToml $configuration -}}
   {{- with $configuration.Error }}{{ fail (printf "`configuration` is not valid TOML: %s" .) }}{{ end -}}
@@ -45,14 +45,14 @@ kubectl create secret generic {{ (include "backstay.description" . | fromJson).n
   {{- $text = $text | replace (toRawJson $receiver) (quote $reference) | replace (squote $receiver) (quote $reference) -}}
   {{- $alert := (fromToml $text).alert -}}
   {{- if and (ne $receiver $reference) (has $receiver (ternary $alert (list $alert) (kindIs "slice" $alert))) -}}
-    {{- fail (printf "in `alert`, write %q in place of the secret receiver, and run: %s" $reference (include "backstay.createAlertSecret" $)) -}}
+    {{- fail (printf "replace the secret receiver in `alert` with %q, then run: %s" $reference (include "backstay.createAlertSecret" $)) -}}
   {{- end -}}
 {{- end -}}
 {{- /* An upgrade must not end alerts that have worked so far. */ -}}
 {{- $secret := printf "%s-alerts" (include "backstay.description" . | fromJson).name -}}
 {{- if and $keys .Release.IsUpgrade -}}
   {{- if not (lookup "v1" "Secret" .Release.Namespace $secret) -}}
-    {{- fail (printf "the pods read their alert receivers from a Secret, which does not exist. Run: %s" (include "backstay.createAlertSecret" .)) -}}
+    {{- fail (printf "the Secret from which the pods read their alert receivers does not exist. Run: %s" (include "backstay.createAlertSecret" .)) -}}
   {{- end -}}
 {{- end -}}
 {{- $text -}}
@@ -83,7 +83,7 @@ kubectl create secret generic {{ (include "backstay.description" . | fromJson).n
 {{- $names := keys $clusters | sortAlpha | join ", " | default "none" -}}
 {{- if not $chosen }}{{ fail (printf "set `cluster` to one of the clusters in `configuration`: %s" $names) }}{{ end -}}
 {{- if not (hasKey $clusters $chosen) -}}
-  {{- fail (printf "`cluster` is %q, and the clusters in `configuration` are: %s" $chosen $names) -}}
+  {{- fail (printf "`cluster` is %q, but the clusters in `configuration` are: %s" $chosen $names) -}}
 {{- end -}}
 {{- $cluster := get $clusters $chosen -}}
 
@@ -98,7 +98,7 @@ kubectl create secret generic {{ (include "backstay.description" . | fromJson).n
 {{- $needsSecret := and (not (empty $cluster.user)) (empty .Values.secrets.password) -}}
 {{- range $cluster.repositories -}}
   {{- $repository := get ($configuration.repositories | default dict) . -}}
-  {{- if not $repository }}{{ fail (printf "`configuration` has no repository %q, which the cluster %q names" . $chosen) }}{{ end -}}
+  {{- if not $repository }}{{ fail (printf "`configuration` does not define the repository %q, which is used by the cluster %q" . $chosen) }}{{ end -}}
   {{- $hasRepository = or $hasRepository (ne (toString $repository.form) "plain") -}}
   {{- $location := $repository.location -}}
   {{- if not (regexMatch "^[A-Za-z][A-Za-z0-9+.-]*://" $location) -}}
@@ -140,7 +140,7 @@ kubectl create secret generic {{ (include "backstay.description" . | fromJson).n
 {{/* How often to check whether a backup is due, in minutes; after how many seconds to stop a run; whether there is an archive. */}}
 {{- define "backstay.timing" -}}
 {{- $tier := get .known.tiers .tier | default (get (.configuration.tiers | default dict) .tier) -}}
-{{- if not $tier }}{{ fail (printf "the tier %q is neither built in (%s) nor in `configuration`" .tier (keys .known.tiers | sortAlpha | join ", ")) }}{{ end -}}
+{{- if not $tier }}{{ fail (printf "the tier %q is neither built in (%s) nor defined in `configuration`" .tier (keys .known.tiers | sortAlpha | join ", ")) }}{{ end -}}
 {{- if $tier.schedule -}}
 {{- /* `run` reads the schedule itself. The CronJob only has to check at each of its minutes. */ -}}
 {{- $schedule := trim $tier.schedule | lower -}}
@@ -166,7 +166,7 @@ kubectl create secret generic {{ (include "backstay.description" . | fromJson).n
 {{- end -}}
 
 {{- define "backstay.minutes" -}}
-{{- if not (regexMatch "^[0-9]+ ?(m|min|h|d|w)$" (toString .)) }}{{ fail (printf "write `every` and `rpo` of a tier as 15m, 6h or 1d, not %q" (toString .)) }}{{ end -}}
+{{- if not (regexMatch "^[0-9]+ ?(m|min|h|d|w)$" (toString .)) }}{{ fail (printf "a tier's `every` and `rpo` must be durations such as 15m, 6h or 1d, not %q" (toString .)) }}{{ end -}}
 {{- mul (regexFind "^[0-9]+" .) (get (dict "m" 1 "min" 1 "h" 60 "d" 1440 "w" 10080) (regexFind "[a-z]+$" .)) -}}
 {{- end -}}
 

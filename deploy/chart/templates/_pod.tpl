@@ -130,7 +130,7 @@ tolerations:
 {{- end -}}
 
 {{- define "backstay.image" -}}
-{{- $repository := required "set `image.repository` to the image of backstay in your registry" .Values.image.repository -}}
+{{- $repository := required "set `image.repository` to the backstay image in your registry" .Values.image.repository -}}
 {{- printf "%s:%s" $repository (.Values.image.tag | default .Chart.AppVersion) -}}
 {{- end -}}
 

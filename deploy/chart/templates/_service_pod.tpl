@@ -3,12 +3,12 @@
 {{- $values := .root.Values -}}
 {{- $service := $values.service | default dict -}}
 {{- $description := .description -}}
-{{- if or $description.companions $description.metrics }}{{ fail "`companions` and `metricsDir` need the files of a node, but this etcd is behind a Service" }}{{ end -}}
+{{- if or $description.companions $description.metrics }}{{ fail "`companions` and `metricsDir` require access to a node's files, but this etcd is behind a Service" }}{{ end -}}
 {{- if ne (len $description.places) (empty $service.backupsClaim | ternary 0 1) -}}
-  {{- fail "a repository in a directory needs `service.backupsClaim`, and that claim needs exactly one such repository" -}}
+  {{- fail "a directory repository requires `service.backupsClaim`, and that PVC requires exactly one directory repository" -}}
 {{- end -}}
 {{- range $description.authorities -}}
-  {{- if not (hasPrefix "/run/secrets/backstay-files/" .) }}{{ fail (printf "the pods would lack %s: put it into `secrets.files`" .) }}{{ end -}}
+  {{- if not (hasPrefix "/run/secrets/backstay-files/" .) }}{{ fail (printf "%s would not be available in the pods: add it to `secrets.files`" .) }}{{ end -}}
 {{- end -}}
 
 {{- $pod := omit (include "backstay.nodePod" . | fromYaml) "hostNetwork" "dnsPolicy" "priorityClassName" "tolerations" "affinity" -}}
@@ -28,12 +28,12 @@
 {{- range $name := list "cacert" "cert" "key" -}}
   {{- $path := get $description.tlsFiles $name -}}
   {{- with get $values.secrets $name -}}
-    {{- if not $path }}{{ fail (printf "set `%s` in `configuration` to the path at which the pods get that file" $name) }}{{ end -}}
+    {{- if not $path }}{{ fail (printf "set `%s` in `configuration` to the path at which that file is mounted in the pods" $name) }}{{ end -}}
     {{- $source := dict "secretName" (dir .) "defaultMode" 0400 "items" (list (dict "key" (base .) "path" $name)) -}}
     {{- $volumes = append $volumes (dict "name" $name "secret" $source) -}}
     {{- $mounts = append $mounts (dict "name" $name "mountPath" $path "subPath" $name "readOnly" true) -}}
   {{- else -}}
-    {{- if and $path (not (hasPrefix "/run/secrets/backstay-files/" $path)) }}{{ fail (printf "the pods would lack %s: set `secrets.%s`" $path $name) }}{{ end -}}
+    {{- if and $path (not (hasPrefix "/run/secrets/backstay-files/" $path)) }}{{ fail (printf "%s would not be available in the pods: set `secrets.%s`" $path $name) }}{{ end -}}
   {{- end -}}
 {{- end -}}
 

@@ -28,7 +28,7 @@ data:
 {{ $options := include "backstay.options" $description | fromJsonArray -}}
 {{- with $description.signingKey }}{{ $options = concat $options (list "--signing-key" "/run/secrets/backstay/signing.key") }}{{ end -}}
 {{- with .Values.metricsDir }}{{ $options = concat $options (list "--metrics-file" (printf "%s/%s.prom" . $description.name)) }}{{ end -}}
-{{- if regexMatch " ([^ ]*[^ /])?7[^ ]*$" (trimPrefix "@every " .Values.schedule) }}{{ fail "`schedule`: Kubernetes has the weekdays 0 to 6; write 0 for Sunday" }}{{ end -}}
+{{- if regexMatch " ([^ ]*[^ /])?7[^ ]*$" (trimPrefix "@every " .Values.schedule) }}{{ fail "`schedule`: Kubernetes numbers weekdays from 0 to 6; use 0 for Sunday" }}{{ end -}}
 {{- include "backstay.cronjob" (dict
   "root" . "description" $description "component" "agent" "ending" "" "maintains" false "restarts" false
   "command" (concat (list "backstay" "run" "--once") $options)

@@ -57,7 +57,7 @@ spec:
       volumes:
         - name: metrics
           hostPath:
-            path: {{ required "set `metricsDir` for `monitoring.serviceMonitor`: a directory of the nodes, where backstay writes its metrics" $description.metrics }}
+            path: {{ required "`monitoring.serviceMonitor` requires `metricsDir`, the directory on the nodes to which backstay writes its metrics" $description.metrics }}
             type: Directory
 ---
 apiVersion: v1
@@ -85,7 +85,7 @@ spec:
     matchLabels: {{- $labels | nindent 6 }}
   endpoints:
     - port: metrics
-      # Many installations give each target a label `cluster`, which would replace that of the metrics.
+      # Many installations add a `cluster` label to each target, which would overwrite the `cluster` label of the metrics.
       honorLabels: true
 {{- end }}
 {{- if $monitoring.rules }}

@@ -16,5 +16,5 @@ spec:
   storageClassName: {{ . | quote }}
   {{- end }}
 {{- else if or (.Values.service).etcdImage (.Values.service).backupsClaim .Values.secrets.cacert .Values.secrets.cert .Values.secrets.key -}}
-{{- fail "a value for an etcd behind a Service is set, but no endpoint has the form http://SERVICE.NAMESPACE.svc:2379" -}}
+{{- fail "a value that applies only to etcd behind a Service is set, but no endpoint has the form http://SERVICE.NAMESPACE.svc:2379" -}}
 {{- end }}

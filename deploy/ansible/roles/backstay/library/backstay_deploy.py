@@ -13,7 +13,7 @@ from ansible.module_utils.basic import AnsibleModule
 DOCUMENTATION = """
 module: backstay_deploy
 short_description: Deploy backstay to the hosts of one cluster
-description: Used by the role backstay, whose defaults describe the options.
+description: Used by the backstay role. The options are described in the role's defaults.
 """
 
 _WARNINGS = 3
@@ -86,11 +86,9 @@ def main() -> None:
     module = AnsibleModule(argument_spec=_ARGUMENTS, supports_check_mode=True)
     values = module.params
     if values["failed_hosts"]:
-        module.fail_json(
-            msg=f"the cluster was not deployed, because {', '.join(values['failed_hosts'])} failed earlier"
-        )
+        module.fail_json(msg=f"the cluster was not deployed because {', '.join(values['failed_hosts'])} failed earlier")
     if values["is_pending"]:
-        module.warn("the deployment was not checked, because the package has not been installed yet")
+        module.warn("the deployment was not checked because the package has not been installed yet")
         module.exit_json(changed=True)
 
     wrapper = Path(module.tmpdir, "ssh")

@@ -4,13 +4,13 @@
     backstay_file: "{{ backstay_cache_dir }}/{{ backstay_package | urlsplit('path') | basename }}"
     backstay_release_dir: "{{ backstay_install_dir }}/{{ backstay_file | basename | regex_replace('[.]tar[.]gz$', '') }}"
   block:
-    - name: Check the type of the package
+    - name: Check the package type
       ansible.builtin.assert:
         that: backstay_file is search('[.](deb|rpm|tar[.]gz)$')
         fail_msg: backstay_package must be a .deb, .rpm or .tar.gz file
         quiet: true
 
-    - name: Create the directory for packages
+    - name: Create the package cache directory
       ansible.builtin.file:
         path: "{{ backstay_cache_dir }}"
         state: directory
@@ -34,7 +34,7 @@
       register: backstay_downloaded
 
     # In check mode, a new package has not reached the host, so no later task can examine it.
-    - name: Note whether the package is on the host
+    - name: Record whether the package is on the host
       ansible.builtin.set_fact:
         backstay_is_pending: "{{ ansible_check_mode and (backstay_copied is changed or backstay_downloaded is changed) }}"
 
@@ -43,7 +43,7 @@
         deb: "{{ backstay_file }}"
       when: backstay_file is search('[.]deb$') and not backstay_is_pending
 
-    - name: Look up the package manager
+    - name: Detect the package manager
       ansible.builtin.setup:
         gather_subset: ["!all", "!min", pkg_mgr]
       when: backstay_file is search('[.]rpm$')
@@ -70,7 +70,7 @@
             remote_src: true
             extra_opts: [--strip-components=1, --no-same-owner]
 
-        - name: Link the program
+        - name: Link the binary
           ansible.builtin.file:
             src: "{{ backstay_release_dir }}/backstay"
             dest: "{{ backstay_bin_dir }}/backstay"

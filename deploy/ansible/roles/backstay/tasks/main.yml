@@ -5,7 +5,7 @@
     quiet: true
 
 # Facts make the role's defaults visible to the other hosts. They do not contain secrets.
-- name: Record the cluster of each host, and how to connect to the host
+- name: Record each host's cluster and connection settings
   ansible.builtin.set_fact:
     backstay_group: "{{ backstay_config }}#{{ backstay_cluster }}"
     backstay_host:
