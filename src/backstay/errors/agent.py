@@ -8,10 +8,10 @@ class RunAtWork(BackstayError):
         code="run-at-work",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.YOU,
-        meaning="Another backstay process on this host is already backing up or maintaining this cluster, so this command has "
-        "stopped.",
-        next_step="wait until the other process has ended; if it does not end, `backstay status` shows which repositories get "
-        "no backups, and since when",
+        meaning="Another backstay process on this host is already running a backup or maintenance for this cluster, "
+        "so this command was aborted.",
+        next_step="wait for the other process to finish; if it appears to be stuck, run `backstay status` to see "
+        "which repositories are not receiving backups and for how long",
         retryable=True,
     )
 
@@ -21,9 +21,10 @@ class FirstBackupFailed(BackstayError):
         code="first-backup-failed",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="`backstay deploy systemd --start` has installed the units and started their timer, but the first backup "
-        "failed. The timer will try again.",
-        next_step="correct the problem that the message names; afterwards `backstay status` shows whether backups are made",
+        meaning="`backstay deploy systemd --start` installed the units and started the timer, but the first backup "
+        "failed. The timer will retry the backup.",
+        next_step="fix the problem described in the error message, then run `backstay status` to confirm that "
+        "backups are succeeding",
     )
 
 
@@ -32,8 +33,9 @@ class CopyLate(BackstayError):
         code="copy-late",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="A storage was too slow. This run stopped waiting for it, so that the next run can start on time.",
-        next_step="find out why the storage or the network is slow; the next run tries again",
+        meaning="A storage backend was too slow. backstay stopped waiting for it so that the next scheduled run can "
+        "start on time.",
+        next_step="investigate why the storage backend or the network is slow; the next run will retry",
         retryable=True,
     )
 
@@ -43,9 +45,9 @@ class MetricsUnsent(BackstayError):
         code="metrics-unsent",
         exit_status=ExitStatus.WARNINGS,
         side=Side.YOU,
-        meaning="The metrics of a run could not be written to the metrics file or sent to the Pushgateway. The backup itself "
-        "is not affected.",
-        next_step="check `metrics_dir` and `push_to` in backstay.toml, or the options --metrics-file and --push-to",
+        meaning="The metrics for this run could not be written to the metrics file or sent to the Pushgateway. The "
+        "backup itself is not affected.",
+        next_step="check `metrics_dir` and `push_to` in backstay.toml, or the --metrics-file and --push-to options",
         retryable=True,
     )
 
@@ -55,7 +57,8 @@ class AlertUnsent(BackstayError):
         code="alert-unsent",
         exit_status=ExitStatus.WARNINGS,
         side=Side.YOU,
-        meaning="backstay could not send an alert about the backups. The backups themselves are not affected.",
-        next_step="check `alert` in backstay.toml, then send a test alert with `backstay config check --test-alert`",
+        meaning="backstay could not send a backup alert. The backups themselves are not affected.",
+        next_step="check the `alert` setting in backstay.toml, then send a test alert with `backstay config check "
+        "--test-alert`",
         retryable=True,
     )

@@ -8,10 +8,10 @@ class MemberLags(BackstayError):
         code="member-lags",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.CLUSTER,
-        meaning="A member of etcd is behind the other members, and did not send the newest changes in time. backstay tries "
-        "the next endpoint, if there is one.",
-        next_step="if the message repeats, find out with `backstay doctor` why the member is behind, or list only the other "
-        "members in --endpoints",
+        meaning="An etcd member is lagging behind the other members and did not send the latest changes in time. "
+        "backstay will try the next endpoint, if there is one.",
+        next_step="if this message recurs, run `backstay doctor` to find out why the member is lagging, or remove "
+        "the member from --endpoints",
         retryable=True,
     )
 
@@ -21,10 +21,10 @@ class EventsWrong(BackstayError):
         code="events-wrong",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.CLUSTER,
-        meaning="etcd, or a proxy in front of etcd, left out a change or sent a change twice. backstay has discarded the "
-        "faulty answer, and asks etcd again.",
-        next_step="list the members themselves in --endpoints, not a proxy; update etcd if it is older than 3.5.22, because "
-        "older releases can lose or repeat events",
+        meaning="etcd, or a proxy in front of it, skipped a watch event or sent one twice. backstay discarded the "
+        "invalid response and will request the changes again.",
+        next_step="point --endpoints directly at the etcd members rather than at a proxy; upgrade etcd if it is "
+        "older than 3.5.22, because older releases can drop or duplicate watch events",
         retryable=True,
     )
 
@@ -34,10 +34,10 @@ class ArchiveStopped(BackstayError):
         code="archive-stopped",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.YOU,
-        meaning="backstay could not store some of etcd's changes, so its archive of changes may have a gap. You cannot "
-        "restore etcd to a time within the gap. The archive needs a new backup to continue from, and backstay makes "
-        "that backup automatically.",
-        next_step="wait, because backstay keeps trying to make this backup; if the message repeats, run `backstay backup REPO` "
-        "on this host to see the error",
+        meaning="backstay could not archive some changes from etcd, so the change archive may have a gap. "
+        "Point-in-time recovery is not possible within the gap. Archiving resumes after a new backup, which backstay "
+        "takes automatically.",
+        next_step="wait while backstay retries the backup; if this message recurs, run `backstay backup REPO` on "
+        "this host to see the error",
         retryable=True,
     )

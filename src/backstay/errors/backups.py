@@ -8,9 +8,10 @@ class RecipientInvalid(BackstayError):
         code="recipient-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="backstay cannot encrypt to this recipient (public key). For example, the recipient is mistyped, or it does "
-        "not match exactly one key in the keyring of gpg.",
-        next_step="give an `age1...` public key. For single files, an SSH public key or a gpg fingerprint works too",
+        meaning="backstay cannot encrypt to this recipient (public key). For example, the recipient may be mistyped, "
+        "or may not match exactly one key in the gpg keyring.",
+        next_step="specify an `age1...` public key. For standalone files, you can also use an SSH public key or a "
+        "gpg fingerprint",
     )
 
 
@@ -19,10 +20,10 @@ class GpgMissing(BackstayError):
         code="gpg-missing",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The program `gpg` is not on the PATH. backstay needs it to encrypt a backup to a gpg key, and to decrypt "
-        "such a backup.",
-        next_step="install gnupg. For a new backup, you can instead encrypt to an age public key (`age1...`), which needs no "
-        "other program",
+        meaning="The `gpg` binary was not found in PATH. It is required to encrypt a backup to a gpg key and to "
+        "decrypt gpg-encrypted backups.",
+        next_step="install gnupg. For new backups, you can instead encrypt to an age public key (`age1...`), which "
+        "does not require an external tool",
     )
 
 
@@ -31,10 +32,10 @@ class EncryptionFailed(BackstayError):
         code="encryption-failed",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The backup could not be encrypted, so it was not kept. backstay does not store an unencrypted backup "
-        "instead.",
-        next_step="correct the cause that the message shows; to test the public key, encrypt a small file to it with `gpg` or "
-        "`age`",
+        meaning="The backup could not be encrypted and was discarded. backstay never falls back to storing an "
+        "unencrypted backup.",
+        next_step="fix the problem described in the error message; to test the public key, encrypt a small file to "
+        "it with `gpg` or `age`",
     )
 
 
@@ -43,9 +44,9 @@ class DecryptionFailed(BackstayError):
         code="decryption-failed",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="None of the given identities (private keys) can decrypt this backup.",
-        next_step="give the private key with --identity FILE; for a file that gpg encrypted, import the private key into the "
-        "gpg keyring of this user",
+        meaning="None of the specified identities (private keys) can decrypt this backup.",
+        next_step="specify the private key with --identity FILE; for a gpg-encrypted file, import the private key "
+        "into the current user's gpg keyring",
     )
 
 
@@ -54,8 +55,8 @@ class BackupUnpackable(BackstayError):
         code="backup-unpackable",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.YOU,
-        meaning="A compressed backup cannot be unpacked: it is cut short, damaged, or larger than backstay accepts.",
-        next_step="use another copy of this backup, or another backup",
+        meaning="The backup cannot be decompressed because it is truncated, is corrupt or exceeds the size limit.",
+        next_step="use another copy of this backup, or a different backup",
     )
 
 
@@ -64,8 +65,8 @@ class EtcdProgramMissing(BackstayError):
         code="etcd-program-missing",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The command needs the program `etcd`, and backstay found none that runs on this machine.",
-        next_step="install etcd, or give the path of the program with --etcd FILE",
+        meaning="This command requires an `etcd` binary, but backstay could not find one that runs on this machine.",
+        next_step="install etcd, or specify the path to the binary with --etcd FILE",
     )
 
 
@@ -74,8 +75,8 @@ class EtcdDoesNotStart(BackstayError):
         code="etcd-does-not-start",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.BACKSTAY,
-        meaning="backstay started etcd for a test or a local cluster, but this etcd does not answer requests.",
-        next_step="look for the cause at the end of the log of etcd; try another release of etcd with --etcd FILE",
+        meaning="backstay started etcd for a test or a local cluster, but etcd is not responding to requests.",
+        next_step="check the end of the etcd log for the cause, or try a different etcd version with --etcd FILE",
     )
 
 
@@ -84,8 +85,8 @@ class DrillAborted(BackstayError):
         code="drill-aborted",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="The etcd that tests the restored data was too slow, or has ended without refusing that data. This says nothing "
-        "about the backup.",
-        next_step="check that this host has enough memory and processor time, and can run this etcd; or test the backups on "
-        "another machine",
+        meaning="The etcd instance used for the restore test timed out, or exited without rejecting the restored "
+        "data. This does not indicate whether the backup is valid.",
+        next_step="check that this host has enough memory and CPU and can run this etcd binary, or run the restore "
+        "tests on another machine",
     )

@@ -10,9 +10,10 @@ class EndpointUnreachable(BackstayError):
         code="endpoint-unreachable",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.CLUSTER,
-        meaning="No etcd answers at the endpoint. Usually nothing listens there, or the network blocks the connection.",
-        next_step="check that the address and port are right, and that etcd runs there; on etcd's host, `sudo backstay doctor` "
-        "says why it does not answer",
+        meaning="The etcd endpoint is unreachable. Usually either no process is listening at that address or the "
+        "network is blocking the connection.",
+        next_step="check that the address and port are correct and that etcd is running; to find out why it is not "
+        "responding, run `sudo backstay doctor` on the etcd host",
         retryable=True,
     )
 
@@ -22,10 +23,10 @@ class EndpointTls(BackstayError):
         code="endpoint-tls",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The TLS handshake with the endpoint failed. Common causes: the CA is wrong, a certificate is missing or has "
-        "expired, or only one side uses TLS.",
-        next_step="check the files of --cacert, --cert and --key, their dates (`openssl x509 -noout -dates -in FILE`), and "
-        "whether the endpoint begins with http:// or https://",
+        meaning="The TLS handshake with the endpoint failed. Common causes are a wrong CA, a missing or expired "
+        "certificate, or TLS being enabled on only one side.",
+        next_step="check the files passed to --cacert, --cert and --key, the certificate validity dates (`openssl "
+        "x509 -noout -dates -in FILE`), and the endpoint scheme (http:// or https://)",
     )
 
 
@@ -35,7 +36,7 @@ class CredentialsUnreadable(BackstayError):
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
         meaning="A certificate or key file cannot be read.",
-        next_step="run the command with sudo, or as a user who may read the file",
+        next_step="run the command with sudo, or as a user with permission to read the file",
     )
 
 
@@ -44,9 +45,9 @@ class CredentialsInvalid(BackstayError):
         code="credentials-invalid",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="A certificate or key cannot be used: the file is not PEM, the certificate has expired, or the key does not "
-        "belong to the certificate.",
-        next_step="specify the right files with --cacert, --cert and --key",
+        meaning="A certificate or key cannot be used because the file is not in PEM format, the certificate has "
+        "expired, or the key does not match the certificate.",
+        next_step="specify the correct files with --cacert, --cert and --key",
     )
 
 
@@ -55,7 +56,7 @@ class AuthenticationFailed(BackstayError):
         code="authentication-failed",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="etcd refused the user name, the password or the token.",
+        meaning="etcd rejected the user name, password or token.",
         next_step="check --user and --password",
     )
 
@@ -65,8 +66,8 @@ class PermissionDenied(BackstayError):
         code="permission-denied",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The etcd user has no permission for the request.",
-        next_step="with --user, specify a user who has the role root; snapshots and hashes need this role",
+        meaning="The etcd user does not have permission to perform this request.",
+        next_step="use --user to specify a user with the root role, which is required for snapshots and hashes",
     )
 
 
@@ -75,8 +76,8 @@ class RequestRefused(BackstayError):
         code="request-refused",
         exit_status=ExitStatus.ERROR,
         side=Side.CLUSTER,
-        meaning="etcd answered the request with an error.",
-        next_step="read the reason in the message; etcd's log may have more details",
+        meaning="etcd returned an error for the request.",
+        next_step="see the error message for the reason; the etcd log may contain more details",
     )
 
 
@@ -85,9 +86,9 @@ class DeadlineExceeded(BackstayError):
         code="deadline-exceeded",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
-        meaning="The member did not answer before the deadline. It may be overloaded or stopped, or the cluster may have no "
-        "quorum.",
-        next_step="check the member's health, or wait longer with --command-timeout",
+        meaning="The etcd member did not respond before the deadline. It may be overloaded or stopped, or the "
+        "cluster may have lost quorum.",
+        next_step="check the member's health, or increase --command-timeout",
         retryable=True,
     )
 
@@ -97,9 +98,10 @@ class ClusterUnavailable(BackstayError):
         code="cluster-unavailable",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
-        meaning="The member answered, but cannot serve the request now: there is no leader, the leader is changing, or the "
-        "member is stopping.",
-        next_step="wait for the election and try again; `etcdctl endpoint status --cluster` shows the leader",
+        meaning="The etcd member responded but cannot serve the request at the moment, because there is no leader, "
+        "the leader is changing, or the member is shutting down.",
+        next_step="wait for the leader election to complete and try again; `etcdctl endpoint status --cluster` shows "
+        "the current leader",
         retryable=True,
     )
 
@@ -109,7 +111,7 @@ class StreamBroken(BackstayError):
         code="stream-broken",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
-        meaning="The connection to etcd ended before all data had arrived.",
+        meaning="The connection to etcd was closed before all data had been received.",
         next_step="try again; etcd may have restarted in the meantime",
         retryable=True,
     )
@@ -120,8 +122,9 @@ class SessionEnded(BackstayError):
         code="session-ended",
         exit_status=ExitStatus.ERROR,
         side=Side.CLUSTER,
-        meaning="The etcd lease of this client has ended, so the client has lost its place in the queue of a lock or an election.",
-        next_step="try again; if the connection is slow, use a lease with a longer time to live (for a lock, with --ttl)",
+        meaning="This client's etcd lease has expired or been revoked, so the client has lost its position in the "
+        "queue for a lock or election.",
+        next_step="try again; if the connection is slow, use a lease with a longer TTL (for a lock, set --ttl)",
         retryable=True,
     )
 
@@ -131,9 +134,9 @@ class NoHealthyEndpoint(BackstayError):
         code="no-healthy-endpoint",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.CLUSTER,
-        meaning="None of the endpoints is healthy enough for the request.",
-        next_step="read the error of each endpoint; if etcd is down, specify a snapshot or etcd's data directory instead of "
-        "`live`",
+        meaning="None of the endpoints is healthy enough to serve the request.",
+        next_step="check the error reported for each endpoint; if etcd is down, specify a snapshot or an etcd data "
+        "directory instead of `live`",
         retryable=True,
     )
 
@@ -143,8 +146,8 @@ class NoEtcdFound(BackstayError):
         code="no-etcd-found",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.YOU,
-        meaning="You specified no etcd, and backstay found no etcd on this host.",
-        next_step="run the command on the host where etcd runs, or specify its address: `--endpoints https://HOST:2379`",
+        meaning="No etcd endpoint was specified, and backstay could not find etcd on this host.",
+        next_step="run the command on the etcd host, or specify the etcd address with `--endpoints https://HOST:2379`",
     )
 
 
@@ -153,8 +156,8 @@ class EndpointsNotInDns(BackstayError):
         code="endpoints-not-in-dns",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.YOU,
-        meaning="You specified etcd by a DNS domain, but the domain has no SRV records for etcd.",
-        next_step="add records such as `_etcd-client-ssl._tcp.DOMAIN`, or specify the addresses of the members with --endpoints",
+        meaning="DNS discovery was requested, but the domain does not have any SRV records for etcd.",
+        next_step="add SRV records such as `_etcd-client-ssl._tcp.DOMAIN`, or specify the member addresses with --endpoints",
     )
 
 
@@ -163,9 +166,11 @@ class MembersDisagree(BackstayError):
         code="members-disagree",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.CLUSTER,
-        meaning="Members of one cluster have different data at the same revision: their HashKV values differ.",
-        next_step="do not compact etcd or restart members; save a snapshot of each member with `backstay snapshot save FILE "
-        "--endpoints MEMBER --skip-other-members`, and compare the snapshots with `backstay kube diff A B`",
+        meaning="Members of the same cluster returned different HashKV values for the same revision, which means "
+        "that their data is inconsistent.",
+        next_step="do not compact etcd or restart any members; save a snapshot of each member with `backstay "
+        "snapshot save FILE --endpoints MEMBER --skip-other-members`, then compare the snapshots with `backstay kube "
+        "diff A B`",
     )
 
 
@@ -177,8 +182,8 @@ class HostRefused(BackstayError):
         code="host-refused",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The service manager, the container runtime or the kernel of this host refused a request.",
-        next_step="run the command with sudo; if that does not help, correct the problem that the message names",
+        meaning="The service manager, container runtime or kernel on this host rejected a request.",
+        next_step="run the command with sudo; if that does not help, fix the problem described in the error message",
     )
 
 
@@ -190,10 +195,10 @@ class PkiUnfit(BackstayError):
         code="pki-unfit",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The certificates and keys in a directory do not fit together: a key is missing or wrong, or certificates "
-        "come from different authorities. Nothing was written.",
-        next_step="`backstay pki show DIR` lists etcd's certificates. If one does not fit, move it and its key to another "
-        "directory. Then repeat your command",
+        meaning="The certificates and keys in the directory are inconsistent: a key is missing or does not match, or "
+        "the certificates were issued by different CAs. No files were written.",
+        next_step="list the etcd certificates with `backstay pki show DIR`. Move any mismatched certificate and its "
+        "key to another directory, then run the command again",
     )
 
 
@@ -202,9 +207,8 @@ class ClusterAbsent(BackstayError):
         code="cluster-absent",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The directory contains no cluster that `backstay cluster up` has created: the file `cluster.json` is "
-        "missing.",
-        next_step="specify the directory of the cluster with --directory, or create a cluster with `backstay cluster up`",
+        meaning="The directory does not contain a cluster created by `backstay cluster up`: `cluster.json` is missing.",
+        next_step="specify the cluster directory with --directory, or create a cluster with `backstay cluster up`",
     )
 
 
@@ -213,9 +217,9 @@ class ClusterDiffers(BackstayError):
         code="cluster-differs",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The directory already contains a cluster, whose settings differ from the options that you specified.",
-        next_step="to start the existing cluster, leave out these options; to create a new cluster, specify another "
-        "--directory, or delete the existing cluster with `backstay cluster down --purge --directory DIR`",
+        meaning="The directory already contains a cluster whose settings differ from the specified options.",
+        next_step="to start the existing cluster, omit these options; to create a new cluster, specify a different "
+        "--directory or delete the existing cluster with `backstay cluster down --purge --directory DIR`",
     )
 
 
@@ -225,7 +229,7 @@ class ClusterBusy(BackstayError):
         exit_status=ExitStatus.TRANSIENT,
         side=Side.YOU,
         meaning="Another backstay command is starting or stopping members of this cluster.",
-        next_step="wait until the other command has ended, then try again",
+        next_step="wait for the other command to finish, then try again",
         retryable=True,
     )
 
@@ -235,9 +239,9 @@ class ClusterNotReady(BackstayError):
         code="cluster-not-ready",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
-        meaning="A member of a cluster on this machine did not start, join or stop in time.",
-        next_step="read the log of the member; then run the same command again to continue, or `backstay cluster down` to stop "
-        "all members",
+        meaning="Timed out waiting for a member of the local cluster to start, join or stop.",
+        next_step="check the member's log, then run the same command again to continue, or run `backstay cluster "
+        "down` to stop all members",
         retryable=True,
     )
 
@@ -247,10 +251,10 @@ class CompactionRefused(BackstayError):
         code="compaction-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.CLUSTER,
-        meaning="backstay did not compact etcd's history, because it could not save the latest changes in any repository. "
-        "The compaction would have removed overwritten and deleted values for good.",
-        next_step="make a repository available and run the command again; to compact without saving these changes, add "
-        "--allow-unsaved",
+        meaning="backstay did not compact etcd because it could not save the latest changes to any repository. "
+        "Compaction would have permanently removed overwritten and deleted values.",
+        next_step="make sure that a repository is available and run the command again; to compact without saving "
+        "these changes, add --allow-unsaved",
     )
 
 
@@ -259,10 +263,9 @@ class DefragmentRefused(BackstayError):
         code="defragment-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.CLUSTER,
-        meaning="backstay refuses to defragment the cluster, because a member is not healthy. A defragmentation blocks one "
-        "member at a time, and the cluster needs the other members during that time.",
-        next_step="repair or remove the unhealthy member, then try again; `backstay doctor` shows what is wrong with the "
-        "cluster",
+        meaning="backstay did not defragment the cluster because a member is unhealthy. Defragmentation blocks one "
+        "member at a time, so the remaining members must be available.",
+        next_step="repair or remove the unhealthy member, then try again; run `backstay doctor` to diagnose the cluster",
     )
 
 
@@ -271,9 +274,9 @@ class DefragmentUnfinished(BackstayError):
         code="defragment-unfinished",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
-        meaning="A member does not answer yet after the request to defragment its database. The defragmentation may still be "
-        "running.",
-        next_step="wait until the member answers `backstay ctl endpoint status`, then run the same command again",
+        meaning="A member has not responded since it was asked to defragment its database. Defragmentation may still "
+        "be in progress.",
+        next_step="wait until the member responds to `backstay ctl endpoint status`, then run the same command again",
     )
 
 
@@ -282,8 +285,8 @@ class EtcdProgramOld(BackstayError):
         code="etcd-program-old",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The etcd program is too old for this data: a newer release of etcd has written the data.",
-        next_step="specify a newer etcd program with --etcd FILE",
+        meaning="The etcd binary is too old for this data, which was written by a newer version of etcd.",
+        next_step="specify a newer etcd binary with --etcd FILE",
     )
 
 
@@ -292,9 +295,9 @@ class EtcdProgramNew(BackstayError):
         code="etcd-program-new",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="etcd 3.7 or newer cannot start with this data directory: its write-ahead log has entries that etcd 3.5 or "
-        "older wrote in the v2 format.",
-        next_step="specify an etcd 3.6 program with --etcd FILE. Or create a new cluster of one member from the data: `backstay "
-        "snapshot restore DIR --data-dir NEW`. NEW gets a new log, which etcd 3.7 "
-        "can read",
+        meaning="etcd 3.7 and later cannot start from this data directory because its WAL contains v2-format entries "
+        "written by etcd 3.5 or earlier.",
+        next_step="specify an etcd 3.6 binary with --etcd FILE. Alternatively, create a new single-member cluster "
+        "from the data with `backstay snapshot restore DIR --data-dir NEW`, which writes a new WAL that etcd 3.7 can "
+        "read",
     )

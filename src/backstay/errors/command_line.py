@@ -8,8 +8,8 @@ class Usage(BackstayError):
         code="usage",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The arguments are wrong, or contradict each other.",
-        next_step="add --help to the command to see its arguments",
+        meaning="The command-line arguments are invalid or conflict with each other.",
+        next_step="run the command with --help for usage information",
     )
 
 
@@ -18,7 +18,7 @@ class CodeUnknown(BackstayError):
         code="code-unknown",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="No error or finding has this code.",
+        meaning="The specified code does not match any known error or finding.",
         next_step="run `backstay explain` without a code to list all codes",
     )
 
@@ -28,7 +28,7 @@ class Interrupted(BackstayError):
         code="interrupted",
         exit_status=ExitStatus.INTERRUPTED,
         side=Side.YOU,
-        meaning="The command was interrupted before it had finished.",
+        meaning="The command was interrupted before it finished.",
         next_step="run the command again",
     )
 
@@ -38,10 +38,10 @@ class MemoryExhausted(BackstayError):
         code="memory-exhausted",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="The machine is out of memory, or this process has reached its memory limit. The command left no incomplete "
-        "files.",
-        next_step="give the command more memory (`ulimit -v`, MemoryMax= of a unit, the limit of a container), or process less "
-        "data at once",
+        meaning="The machine has run out of memory, or this process has reached its memory limit. No partial files "
+        "were left behind.",
+        next_step="increase the memory limit (`ulimit -v`, MemoryMax= in the systemd unit, or the container limit), "
+        "or process less data at a time",
     )
 
 
@@ -50,6 +50,6 @@ class Unexpected(BackstayError):
         code="unexpected",
         exit_status=ExitStatus.ERROR,
         side=Side.BACKSTAY,
-        meaning="This is a defect in backstay.",
-        next_step="report this defect with the text of the error; `--log-format json` prints the traceback",
+        meaning="This is a bug in backstay.",
+        next_step="report this bug and include the error message; use `--log-format json` to print the traceback",
     )

@@ -8,9 +8,9 @@ class ConfigurationInvalid(BackstayError):
         code="configuration-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The configuration file has mistakes; the message lists those that were found. backstay does not use the file "
-        "until you correct them.",
-        next_step="correct the mistakes, then run `backstay config check`",
+        meaning="The configuration file contains errors, which are listed in the message. backstay will not use the "
+        "file until they are fixed.",
+        next_step="fix the errors, then run `backstay config check`",
     )
 
 
@@ -19,7 +19,8 @@ class ConfigurationNotFound(BackstayError):
         code="configuration-not-found",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="backstay found no configuration file. It looks at the path that you specify, or else at the default paths.",
+        meaning="backstay could not find a configuration file at the specified path or, if no path was specified, in "
+        "the default locations.",
         next_step="create a configuration with `backstay config init`, or specify an existing file with --config or "
         "BACKSTAY_CONFIG",
     )

@@ -12,9 +12,9 @@ class FormatInvalid(BackstayError):
         code="format-invalid",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="The file is damaged, cut short, or of another type than the command expects.",
-        next_step="use another copy of the file. If the file is a snapshot, `backstay snapshot verify FILE` shows the damage, "
-        "and `backstay snapshot salvage FILE --to NEW` saves the readable part",
+        meaning="The file is corrupt, truncated, or not of the type that the command expects.",
+        next_step="use another copy of the file. If it is a snapshot, run `backstay snapshot verify FILE` to locate "
+        "the corruption and `backstay snapshot salvage FILE --to NEW` to recover the readable data",
     )
 
 
@@ -23,7 +23,7 @@ class SnapshotInvalid(BackstayError):
         code="snapshot-invalid",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="The snapshot failed a check. backstay does not store such a snapshot as a backup, and does not restore it.",
+        meaning="The snapshot failed verification. backstay does not restore an invalid snapshot or store it as a backup.",
         next_step="save a new snapshot from a healthy member, or restore an older one that passes `backstay snapshot verify "
         "BACKUP`",
     )
@@ -34,10 +34,10 @@ class TrailerMissing(BackstayError):
         code="trailer-missing",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.YOU,
-        meaning="A snapshot ends with its SHA-256, but this file does not: it is a copy of `member/snap/db`, or it was cut "
-        "short.",
-        next_step="if it is a complete copy of `member/snap/db` of a stopped member, restore it with `--skip-hash-check`; "
-        "otherwise use another snapshot",
+        meaning="The file does not end with the SHA-256 checksum that etcd appends to snapshots. It is either a copy "
+        "of `member/snap/db` or a truncated snapshot.",
+        next_step="if the file is a complete copy of `member/snap/db` from a stopped member, restore it with "
+        "`--skip-hash-check`; otherwise use a different snapshot",
     )
 
 
@@ -46,9 +46,9 @@ class TrailerMismatch(BackstayError):
         code="trailer-mismatch",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="The SHA-256 at the end of the snapshot does not match the bytes before it: the file changed after it was "
-        "saved.",
-        next_step="use another copy of this snapshot; `--skip-hash-check` would restore the damage too",
+        meaning="The SHA-256 checksum at the end of the snapshot does not match its contents, so the file was "
+        "modified after it was saved.",
+        next_step="use another copy of this snapshot; restoring with `--skip-hash-check` would also restore the corrupt data",
     )
 
 
@@ -57,11 +57,11 @@ class LogInvalid(BackstayError):
         code="log-invalid",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="The write-ahead log of the data directory is missing or damaged. A faulty disk can cause such damage; a "
-        "crash usually does not.",
-        next_step="do not delete the directory. If most members still work, run `sudo backstay recover --join URL` with the "
-        "client URL of one of them. Otherwise restore the newest undamaged snapshot into a new directory; `backstay "
-        "snapshot verify BACKUP` shows whether a snapshot is damaged",
+        meaning="The write-ahead log (WAL) in the data directory is missing or corrupt. This can be caused by a "
+        "faulty disk, but not usually by a crash.",
+        next_step="do not delete the directory. If a majority of members are still healthy, run `sudo backstay "
+        "recover --join URL` with the client URL of a healthy member. Otherwise, restore the most recent valid "
+        "snapshot into a new directory; you can check a snapshot with `backstay snapshot verify BACKUP`",
     )
 
 
@@ -70,14 +70,15 @@ class DirectoryInconsistent(BackstayError):
         code="directory-inconsistent",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="The database and the write-ahead log of the data directory do not match: for example, the database is newer "
-        "than the log.",
-        next_step="there are three cases. (1) If most members still work, run `sudo backstay recover --join URL` with the "
-        "client URL of one of them. (2) If a cluster of several members has lost its majority for good, create a new "
-        "cluster from the best remaining data. `backstay recover --help` has an example with three hosts. (3) If the "
-        "cluster has only this member, build a new data directory NEW from the database in the broken directory: "
-        "`sudo backstay snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`. Add this member's "
-        "--name, --initial-cluster and --initial-advertise-peer-urls, and then start etcd on NEW",
+        meaning="The database and the WAL in the data directory are inconsistent. For example, the database is newer "
+        "than the WAL.",
+        next_step="the fix depends on the state of the cluster. (1) If a majority of members are still healthy, run "
+        "`sudo backstay recover --join URL` with the client URL of a healthy member. (2) If a multi-member cluster "
+        "has permanently lost quorum, create a new cluster from the best remaining data; see `backstay recover "
+        "--help` for a three-host example. (3) If this is a single-member cluster, build a new data directory NEW "
+        "from the database in the broken directory with `sudo backstay snapshot restore DIR/member/snap/db "
+        "--skip-hash-check --data-dir NEW`, adding this member's --name, --initial-cluster and "
+        "--initial-advertise-peer-urls. Then start etcd with NEW as its data directory",
     )
 
 
@@ -86,9 +87,9 @@ class RollForwardUnproven(BackstayError):
         code="roll-forward-unproven",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="--roll-forward adds the later writes from etcd's write-ahead log to a backup. backstay cannot prove that "
-        "this log continues this backup, so the result could mix the data of two clusters.",
-        next_step="try a newer backup, or restore the backup alone, without --roll-forward",
+        meaning="--roll-forward replays later writes from the etcd WAL on top of a backup. backstay cannot verify "
+        "that this WAL continues from this backup, so the result could mix data from two clusters.",
+        next_step="try a newer backup, or restore the backup without --roll-forward",
     )
 
 
@@ -97,8 +98,8 @@ class DirectoryInUse(BackstayError):
         code="directory-in-use",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="A running etcd uses this data directory, and changes its files while backstay reads them.",
-        next_step="stop etcd first; or save a snapshot with `backstay snapshot save FILE`, and use that file",
+        meaning="This data directory is in use by a running etcd, so its files can change while backstay is reading them.",
+        next_step="stop etcd first, or save a snapshot with `backstay snapshot save FILE` and use that file instead",
     )
 
 
@@ -107,10 +108,11 @@ class DirectorySeveralMembers(BackstayError):
         code="directory-several-members",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The data directory is from a cluster of several members, but `backstay serve` runs as a single member. So it "
-        "cannot ask the other members which of the last entries in the write-ahead log were committed.",
-        next_step="start a real etcd on the directory. Or create a cluster of one member from a snapshot, with `backstay "
-        "snapshot restore FILE --data-dir NEW`, and start `backstay serve` on NEW",
+        meaning="The data directory belongs to a multi-member cluster. Because `backstay serve` runs as a single "
+        "member, it cannot ask the other members which of the last WAL entries were committed.",
+        next_step="run etcd itself on this data directory. Alternatively, create a single-member cluster from a "
+        "snapshot with `backstay snapshot restore FILE --data-dir NEW`, then start `backstay serve` with NEW as its "
+        "data directory",
     )
 
 
@@ -119,9 +121,10 @@ class JournalStopped(BackstayError):
         code="journal-stopped",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="`backstay serve` could not write to its write-ahead log. All writes that it confirmed to clients are safe. "
-        "It confirms no more writes until you restart it, because a part of the failed write may be on the disk.",
-        next_step="make room on the disk, or replace the disk; then restart the server",
+        meaning="`backstay serve` could not write to its WAL. All acknowledged writes are safe. The server will not "
+        "acknowledge further writes until it is restarted, because the failed write may have been partially written "
+        "to disk.",
+        next_step="free up disk space or replace the disk, then restart the server",
     )
 
 
@@ -130,9 +133,9 @@ class CheckpointFailed(BackstayError):
         code="checkpoint-failed",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="`backstay serve` could not copy the writes from its write-ahead log into a new database file. No data is "
-        "lost: the server continues with the old database file and a longer log.",
-        next_step="make room on the disk, or check the disk for errors; the server tries again by itself",
+        meaning="`backstay serve` could not checkpoint its WAL into a new database file. No data was lost; the "
+        "server continues to run with the old database file and a longer WAL.",
+        next_step="free up disk space or check the disk for errors; the server will retry automatically",
         retryable=True,
     )
 
@@ -142,8 +145,9 @@ class RevisionCompacted(BackstayError):
         code="revision-compacted",
         exit_status=ExitStatus.NOT_RESTORABLE,
         side=Side.YOU,
-        meaning="The revision is lower than the compact revision: a compaction has deleted its data.",
-        next_step="specify the compact revision or a higher one, or use an older snapshot",
+        meaning="The requested revision has been compacted: it is lower than the compact revision, so its data is no "
+        "longer available.",
+        next_step="specify a revision at or above the compact revision, or use an older snapshot",
     )
 
 
@@ -152,8 +156,8 @@ class RevisionFuture(BackstayError):
         code="revision-future",
         exit_status=ExitStatus.NOT_RESTORABLE,
         side=Side.YOU,
-        meaning="The revision is higher than the newest one in the data.",
-        next_step="specify the newest revision or a lower one, or use a newer snapshot",
+        meaning="The requested revision is higher than the latest revision in the data.",
+        next_step="specify a revision at or below the latest revision, or use a newer snapshot",
     )
 
 
@@ -172,9 +176,9 @@ class SourceNotFound(BackstayError):
         code="source-not-found",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.YOU,
-        meaning="The file or directory to read does not exist.",
-        next_step="check the path; commands such as `kube get` also take `live`, the running etcd; to get a file from a backup, "
-        "run `backstay restore REPO --to FILE`",
+        meaning="The source file or directory does not exist.",
+        next_step="check the path. Commands such as `kube get` also accept `live` to read from the running etcd. To "
+        "extract a snapshot file from a backup, run `backstay restore REPO --to FILE`",
     )
 
 
@@ -183,8 +187,8 @@ class SourceUnreadable(BackstayError):
         code="source-unreadable",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The file or directory exists, but this user has no permission to read it.",
-        next_step="run the command with sudo, or as a user who may read the file",
+        meaning="The file or directory exists, but the current user does not have permission to read it.",
+        next_step="run the command with sudo, or as a user with permission to read the file",
     )
 
 
@@ -193,10 +197,10 @@ class SourceChanged(BackstayError):
         code="source-changed",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.YOU,
-        meaning="Another program changed the file while backstay read it. The command stopped, because its result would have "
-        "mixed old and new data.",
-        next_step="run the command again when no program writes to the file; if a script updates the file, let it write a "
-        "temporary file and rename that to the final name",
+        meaning="Another process modified the file while backstay was reading it. The command was aborted because "
+        "the result would have mixed old and new data.",
+        next_step="run the command again when the file is not being written to; if a script updates the file, have "
+        "it write to a temporary file and then rename it into place",
         retryable=True,
     )
 
@@ -206,8 +210,8 @@ class SourceUnknown(BackstayError):
         code="source-unknown",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="This command cannot read this kind of source.",
-        next_step="specify a snapshot file, or a data directory (the one that contains `member/`)",
+        meaning="This command does not support this type of source.",
+        next_step="specify a snapshot file or a data directory (the directory that contains `member/`)",
     )
 
 
@@ -219,8 +223,8 @@ class TargetExists(BackstayError):
         code="target-exists",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The target already exists, and the command does not overwrite it.",
-        next_step="specify another target, or move the existing one away first",
+        meaning="The target already exists, and this command will not overwrite it.",
+        next_step="specify a different target, or move the existing one out of the way first",
     )
 
 
@@ -229,8 +233,9 @@ class TargetUnwritable(BackstayError):
         code="target-unwritable",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The target cannot be written: no permission, or a read-only file system.",
-        next_step="specify a target that this user can write to, or run the command as another user",
+        meaning="The target is not writable, either because of insufficient permissions or because the file system "
+        "is read-only.",
+        next_step="specify a target that the current user can write to, or run the command as a different user",
     )
 
 
@@ -239,8 +244,8 @@ class TargetFull(BackstayError):
         code="target-full",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="The file system of the target is full (space, inodes or quota).",
-        next_step="make room on this file system, or specify a target on another one; no incomplete file was left",
+        meaning="The target file system has run out of disk space or inodes, or a quota has been exceeded.",
+        next_step="free up space on this file system, or specify a target on a different one; no partial file was left behind",
     )
 
 
@@ -249,8 +254,8 @@ class InputOutput(BackstayError):
         code="input-output",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="The operating system reported an input/output error while it read or wrote a file.",
-        next_step="look for disk errors with `sudo dmesg` and `smartctl`; if there are any, use another disk",
+        meaning="The operating system reported an I/O error while reading or writing a file.",
+        next_step="check for disk errors with `sudo dmesg` and `smartctl`; if there are any, use a different disk",
     )
 
 
@@ -262,7 +267,7 @@ class MembershipInvalid(BackstayError):
         code="membership-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The arguments do not describe a valid cluster: a name or a URL is missing, malformed or used twice.",
+        meaning="The arguments do not describe a valid cluster: a member name or URL is missing, malformed or duplicated.",
         next_step="check that --initial-cluster contains NAME=URL, where NAME is the value of --name and URL is the value of "
         "--initial-advertise-peer-urls",
     )
@@ -273,9 +278,9 @@ class RestoreUnproven(BackstayError):
         code="restore-unproven",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.BACKSTAY,
-        meaning="The new database does not have the same data as its source, so it was not kept.",
-        next_step="check the disk and the memory of this machine, and restore on another machine; if the error happens there "
-        "too, report a bug in backstay",
+        meaning="The restored database was discarded because its data does not match the source.",
+        next_step="check this machine's disk and memory, and try restoring on another machine; if the error also "
+        "occurs there, report it as a bug in backstay",
     )
 
 
@@ -291,15 +296,15 @@ class OtherDatabase(FormatError):
     """A bbolt database that was not written by etcd."""
 
     def __init__(self, buckets: Sequence[str], *, where: str) -> None:
-        why = f"its buckets are {', '.join(buckets)}" if buckets else "it has no bucket at all"
+        why = f"its buckets are {', '.join(buckets)}" if buckets else "it does not contain any buckets"
         super().__init__(
-            "the bucket `key` is missing: this database was not written by etcd", offset=0, where=where, why=why
+            "the `key` bucket is missing, so this database was not written by etcd", offset=0, where=where, why=why
         )
-        self.next_step = "specify a snapshot of etcd"
+        self.next_step = "specify an etcd snapshot"
 
 
 class NoSnapshot(FormatInvalid):
     """A file that is not a snapshot of etcd at all, so another copy of it does not help."""
 
     def __init__(self, what: str, *, where: str, why: str = "", next_step: str = "") -> None:
-        super().__init__(what, where=where, why=why, next_step=next_step or "specify a snapshot of etcd")
+        super().__init__(what, where=where, why=why, next_step=next_step or "specify an etcd snapshot")

@@ -8,8 +8,8 @@ class EncryptionConfigInvalid(BackstayError):
         code="encryption-config-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The EncryptionConfiguration, or another file with encryption keys, is invalid.",
-        next_step="correct the file; for Kubernetes, --encryption-config needs the same file as the API server's "
+        meaning="The EncryptionConfiguration or encryption key file is invalid.",
+        next_step="fix the file; for Kubernetes, pass --encryption-config the same file that the API server uses for "
         "--encryption-provider-config",
     )
 
@@ -19,10 +19,10 @@ class EncryptionKeysLost(BackstayError):
         code="encryption-keys-lost",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The EncryptionConfiguration that backstay would write lacks keys with which stored objects are encrypted. "
-        "With that file, the API server could not read these objects.",
-        next_step="add --encryption-config with the file that the API server uses now: backstay then copies its keys into the "
-        "new file",
+        meaning="The EncryptionConfiguration that backstay would write is missing keys that were used to encrypt "
+        "stored objects. The API server would be unable to read those objects.",
+        next_step="pass the API server's current file with --encryption-config so that backstay can copy its keys "
+        "into the new file",
     )
 
 
@@ -31,10 +31,9 @@ class KmsPluginFailed(BackstayError):
         code="kms-plugin-failed",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The key-management (KMS) plugin did not decrypt a key: the plugin does not listen at its socket, or refused "
-        "the request.",
-        next_step="check that the plugin runs on this host. The `kube` commands take another socket with --kms-socket, or "
-        "decrypt without the plugin if you give them --kms-keys FILE",
+        meaning="The KMS plugin failed to decrypt a key. Either it is not listening on its socket or it rejected the request.",
+        next_step="check that the plugin is running on this host. With the `kube` commands, you can specify a "
+        "different socket with --kms-socket, or decrypt without the plugin by passing --kms-keys FILE",
     )
 
 
@@ -43,8 +42,8 @@ class KmsKeyMissing(BackstayError):
         code="kms-key-missing",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="A value is encrypted with a key of a key-management service (KMS), and backstay does not have that key.",
-        next_step="name the socket of the KMS plugin with --kms-socket, or add --kms-keys with a file that has the key",
+        meaning="A value is encrypted with a key management service (KMS) key that is not available to backstay.",
+        next_step="specify the KMS plugin socket with --kms-socket, or use --kms-keys to specify a file that contains the key",
     )
 
 
@@ -63,10 +62,10 @@ class ObjectUnreadable(BackstayError):
         code="object-unreadable",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The object exists, but its value cannot be decoded: it is encrypted at rest, damaged, or not a Kubernetes "
-        "object.",
-        next_step="if the value is encrypted, add --encryption-config with the API server's EncryptionConfiguration; `backstay "
-        "get SOURCE KEY --show-secrets` shows the stored bytes",
+        meaning="The object exists, but its value cannot be decoded because it is encrypted at rest, corrupt, or not "
+        "a Kubernetes object.",
+        next_step="if the value is encrypted, pass the API server's EncryptionConfiguration with "
+        "--encryption-config; to see the raw bytes, run `backstay get SOURCE KEY --show-secrets`",
     )
 
 
@@ -75,9 +74,10 @@ class ResourceUnknown(BackstayError):
         code="resource-unknown",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The source has no resource type with that name: neither Kubernetes nor a CustomResourceDefinition defines "
-        "the type.",
-        next_step="write the type as for kubectl: pods, deploy, deployments.apps; `backstay kube counts SOURCE` lists the kinds",
+        meaning="The source does not contain a resource type with that name. It is neither a built-in Kubernetes "
+        "type nor defined by a CustomResourceDefinition.",
+        next_step="specify the type as you would for kubectl (pods, deploy, deployments.apps); run `backstay kube "
+        "counts SOURCE` to list the available kinds",
     )
 
 
@@ -86,9 +86,9 @@ class ApiUnreachable(BackstayError):
         code="api-unreachable",
         exit_status=ExitStatus.STORAGE,
         side=Side.YOU,
-        meaning="The API server does not answer, or the kubeconfig has no usable address or certificate for it.",
-        next_step="test the connection with `kubectl get namespaces`; to use another kubeconfig or context, add --kubeconfig or "
-        "--context. If the cluster is down, run `sudo backstay doctor` on a control-plane node",
+        meaning="The API server is unreachable, or the kubeconfig does not contain a usable address or certificate for it.",
+        next_step="test the connection with `kubectl get namespaces`; to use a different kubeconfig or context, add "
+        "--kubeconfig or --context. If the cluster is down, run `sudo backstay doctor` on a control-plane node",
         retryable=True,
     )
 
@@ -98,10 +98,12 @@ class ApiForbidden(BackstayError):
         code="api-forbidden",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The API server does not accept the user, or the user may not do what the command needs.",
-        next_step="ask an administrator of the cluster for the missing rights, or name another context with --context. If the "
-        "ClusterRoleBindings of a kubeadm cluster are deleted, --kubeconfig /etc/kubernetes/super-admin.conf still "
-        "works. Since Kubernetes 1.29, `kubeadm init` writes this file on the first control-plane node",
+        meaning="The API server rejected the user's credentials, or the user does not have the permissions that this "
+        "command requires.",
+        next_step="ask a cluster administrator for the missing permissions, or select a different context with "
+        "--context. If the ClusterRoleBindings have been deleted from a kubeadm cluster, you can still use "
+        "--kubeconfig /etc/kubernetes/super-admin.conf. In Kubernetes 1.29 and later, `kubeadm init` creates this "
+        "file on the first control-plane node",
     )
 
 
@@ -110,10 +112,10 @@ class OtherCluster(BackstayError):
         code="other-cluster",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The backup is from another cluster: its namespace kube-system has another uid. The Service addresses and "
-        "PersistentVolumes in the backup belong to that other cluster.",
-        next_step="name the right cluster with --context; or add --into-other-cluster, which restores the objects without their "
-        "Service addresses, and without their PersistentVolumes unless you add --with-volumes",
+        meaning="The backup was taken from a different cluster: its kube-system namespace has a different UID. The "
+        "Service IP addresses and PersistentVolumes in the backup belong to that cluster.",
+        next_step="select the correct cluster with --context, or add --into-other-cluster to restore the objects "
+        "without their Service IP addresses; PersistentVolumes are then skipped unless you also add --with-volumes",
     )
 
 
@@ -122,9 +124,10 @@ class NamespaceEnding(BackstayError):
         code="namespace-ending",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
-        meaning="The namespace is still being deleted, and the API server refuses new objects in the namespace until the "
-        "deletion ends.",
-        next_step="run the command again: its plan names the finalizers that hold the namespace, and --replace removes them",
+        meaning="The namespace is still terminating, and the API server rejects new objects in it until the deletion "
+        "is complete.",
+        next_step="run the command again; the plan lists the finalizers that are blocking the namespace, and "
+        "--replace removes them",
         retryable=True,
     )
 
@@ -134,9 +137,10 @@ class PatchInvalid(BackstayError):
         code="patch-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The file of --patch cannot be read, or one of its patches fits no object, cannot be applied, or makes an "
-        "object that the API server refuses. Nothing was written.",
-        next_step="correct the file. It is written like `patches` in kustomize: a list of entries with `target` and `patch`",
+        meaning="The --patch file cannot be read, or one of its patches does not match any object, cannot be "
+        "applied, or produces an object that the API server rejects. No changes were made.",
+        next_step="fix the file. It uses the same format as `patches` in kustomize: a list of entries with `target` "
+        "and `patch` fields",
     )
 
 
@@ -145,8 +149,9 @@ class RestoreIncomplete(BackstayError):
         code="restore-incomplete",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
-        meaning="The API server did not accept some objects in time. The restore continued with the other objects.",
-        next_step="fix the problem that the API server reports, and run the same command again",
+        meaning="The API server did not accept some objects before the timeout. The restore continued with the "
+        "remaining objects.",
+        next_step="fix the problem reported by the API server, then run the same command again",
         retryable=True,
     )
 
@@ -156,10 +161,10 @@ class RestoreRefused(BackstayError):
         code="restore-refused",
         exit_status=ExitStatus.WARNINGS,
         side=Side.CLUSTER,
-        meaning="Some objects cannot be restored as they are: the API server refuses them, or they cannot be read. The "
-        "restore continued with the other objects.",
-        next_step="if an object is encrypted, add --encryption-config. Otherwise change the refused fields with --patch FILE, "
-        "or leave the object out with --exclude TYPE/NAME",
+        meaning="Some objects cannot be restored unchanged, because the API server rejects them or they cannot be "
+        "read. The restore continued with the remaining objects.",
+        next_step="if an object is encrypted, add --encryption-config. Otherwise, modify the rejected fields with "
+        "--patch FILE or skip the object with --exclude TYPE/NAME",
     )
 
 
@@ -178,7 +183,7 @@ class KubernetesKey(BackstayError):
         code="kubernetes-key",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The key belongs to a Kubernetes API server, or its value is encrypted. Writing such a key directly to etcd "
-        "can damage it.",
-        next_step="change the object with kubectl, or restore it from a backup with `backstay kube restore SOURCE TYPE/NAME`",
+        meaning="The key is managed by a Kubernetes API server, or its value is encrypted. Writing it directly to "
+        "etcd can corrupt it.",
+        next_step="modify the object with kubectl, or restore it from a backup with `backstay kube restore SOURCE TYPE/NAME`",
     )

@@ -8,9 +8,9 @@ class LabRefused(BackstayError):
         code="lab-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="Labs run only as an ordinary user on a machine without Kubernetes, so that a mistyped path cannot damage a "
-        "real cluster.",
-        next_step="log in as an ordinary user on another machine, a laptop for instance, and type `backstay lab`",
+        meaning="Labs can only be run as a non-root user on a machine without Kubernetes, so that a mistyped path "
+        "cannot harm a real cluster.",
+        next_step="log in as a non-root user on another machine, such as a laptop, and run `backstay lab`",
     )
 
 
@@ -19,8 +19,8 @@ class LabUnknown(BackstayError):
         code="lab-unknown",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="No lab has that name.",
-        next_step="`backstay lab` lists all labs",
+        meaning="There is no lab with that name.",
+        next_step="run `backstay lab` to list all labs",
     )
 
 
@@ -30,7 +30,7 @@ class LabAbsent(BackstayError):
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
         meaning="No lab is running.",
-        next_step="`backstay lab resume` continues a paused lab; `backstay lab start` starts the next lab",
+        next_step="run `backstay lab resume` to continue a paused lab, or `backstay lab start` to start the next lab",
     )
 
 
@@ -39,7 +39,7 @@ class LabFailed(BackstayError):
         code="lab-failed",
         exit_status=ExitStatus.ERROR,
         side=Side.BACKSTAY,
-        meaning="The broken state of a lab could not be created, or its reference solution did not solve it.",
+        meaning="The lab's failure scenario could not be set up, or the reference solution did not fix it.",
         next_step="run `backstay lab clean`, then start the lab again",
         retryable=True,
     )
@@ -51,6 +51,6 @@ class LabBusy(BackstayError):
         exit_status=ExitStatus.TRANSIENT,
         side=Side.YOU,
         meaning="Another command is starting or stopping a lab.",
-        next_step="wait until the other command has ended",
+        next_step="wait for the other command to finish",
         retryable=True,
     )

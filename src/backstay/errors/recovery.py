@@ -8,10 +8,10 @@ class InstallationUnclear(BackstayError):
         code="installation-unclear",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="backstay cannot find out which etcd on this host to recover, or how to recover it. For example, a manifest "
-        "cannot be read, or there are two data directories.",
-        next_step="correct the problem that the message names; if there are two data directories, choose one with --data-dir "
-        "DIR",
+        meaning="backstay cannot determine which etcd instance on this host to recover, or how to recover it. For "
+        "example, a manifest may be unreadable, or there may be two data directories.",
+        next_step="fix the problem described in the error message; if there are two data directories, select one "
+        "with --data-dir DIR",
     )
 
 
@@ -20,11 +20,11 @@ class LayoutUnsupported(BackstayError):
         code="layout-unsupported",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="`backstay recover` does not support the way in which etcd runs on this host.",
-        next_step="stop etcd as the documentation of your distribution describes, restore the data into a new directory with "
-        "`backstay snapshot restore FILE --data-dir DIR`, and start etcd on that directory. If etcd has several "
-        "members, do this for each member, and add its --name, --initial-cluster and --initial-advertise-peer-urls to "
-        "the command",
+        meaning="`backstay recover` does not support the way etcd is deployed on this host.",
+        next_step="stop etcd as described in your distribution's documentation, restore the data into a new "
+        "directory with `backstay snapshot restore FILE --data-dir DIR`, and start etcd with that data directory. "
+        "For a multi-member cluster, repeat this for each member, adding its --name, --initial-cluster and "
+        "--initial-advertise-peer-urls to the command",
     )
 
 
@@ -33,11 +33,13 @@ class SourceUnclear(BackstayError):
         code="source-unclear",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="Several of the sources that `backstay recover` found have data that the others lack: etcd was emptied or "
-        "restored, or somebody has deleted many keys. backstay does not guess which data you want, not even with --yes. "
-        "`recover` also stops if it cannot tell whether to restore the saved CA or keep the current one. "
-        "`kube restore` stops likewise if you may mean several states of a repository, and `restore` if two clusters share a name.",
-        next_step="specify the source with `backstay recover --from SOURCE`; `backstay kube diff A B` compares the two",
+        meaning="`backstay recover` found several sources that each contain data missing from the others, because "
+        "etcd was wiped or restored, or many keys were deleted. backstay does not choose between them automatically, "
+        "even with --yes. `recover` also stops if it cannot determine whether to restore the backed-up CA or keep "
+        "the current one. Similarly, `kube restore` stops if the restore point is ambiguous, and `restore` stops if "
+        "two clusters have the same name.",
+        next_step="specify the source with `backstay recover --from SOURCE`; to compare two sources, run `backstay "
+        "kube diff A B`",
     )
 
 
@@ -46,8 +48,9 @@ class ClusterHealthy(BackstayError):
         code="cluster-healthy",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The cluster is healthy. A recovery could replace its data with older data.",
-        next_step="to replace the data anyway, add --cluster-name NAME, where NAME is the --name of the etcd on this host",
+        meaning="The cluster is healthy, and a recovery could replace its current data with older data.",
+        next_step="to replace the data anyway, add --cluster-name NAME, where NAME is the etcd member name (--name) "
+        "on this host",
     )
 
 
@@ -56,9 +59,9 @@ class RecoveryUnfinished(BackstayError):
         code="recovery-unfinished",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="An earlier recovery of this host is not finished, or is still running.",
-        next_step="if that recovery is still running, wait until it has ended. Otherwise finish it with `backstay recover "
-        "--resume`, or undo it with `backstay recover --rollback`",
+        meaning="A previous recovery on this host did not finish or is still running.",
+        next_step="if that recovery is still running, wait for it to finish. Otherwise, complete it with `backstay "
+        "recover --resume` or undo it with `backstay recover --rollback`",
     )
 
 
@@ -67,7 +70,7 @@ class RecoveryAbsent(BackstayError):
         code="recovery-absent",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="This host has no recovery to resume or roll back.",
+        meaning="There is no recovery to resume or roll back on this host.",
         next_step="to see what a new recovery would do, run `backstay recover --plan`",
     )
 
@@ -77,9 +80,9 @@ class RecoveryOvertaken(BackstayError):
         code="recovery-overtaken",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="Another recovery of this host has begun since the plan was made, or etcd has got other data. The plan is out of "
-        "date, so backstay has not replaced the data.",
-        next_step="run `sudo backstay doctor`; if the control plane is still down, repeat your `recover` command",
+        meaning="Since the plan was created, another recovery has started on this host or the etcd data has changed. "
+        "Because the plan is out of date, backstay did not replace the data.",
+        next_step="run `sudo backstay doctor`; if the control plane is still down, run the `recover` command again",
     )
 
 
@@ -88,9 +91,9 @@ class RecoveryUnproven(BackstayError):
         code="recovery-unproven",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.BACKSTAY,
-        meaning="etcd was started with the restored data, but its data differs from the snapshot.",
-        next_step="undo the recovery with `backstay recover --rollback`; keep the snapshot, and report this as a bug in "
-        "backstay",
+        meaning="etcd started with the restored data, but its contents do not match the snapshot.",
+        next_step="undo the recovery with `backstay recover --rollback`, keep the snapshot, and report this as a bug "
+        "in backstay",
     )
 
 
@@ -99,9 +102,9 @@ class StartPrevented(BackstayError):
         code="start-prevented",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The control plane of this host would be unable to start again, so backstay has not stopped it. Nothing was "
-        "changed.",
-        next_step="correct the problem that the message names, then run the same command again",
+        meaning="backstay did not stop the control plane on this host because it would not be able to start again. "
+        "No changes were made.",
+        next_step="fix the problem described in the error message, then run the same command again",
     )
 
 
@@ -110,8 +113,8 @@ class ComponentStuck(BackstayError):
         code="component-stuck",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
-        meaning="etcd, the API server or another component of the control plane did not stop or start in time.",
-        next_step="look for the reason in the log of the kubelet (`journalctl -u kubelet`) or of the component",
+        meaning="Timed out waiting for etcd, the API server or another control-plane component to stop or start.",
+        next_step="check the kubelet log (`journalctl -u kubelet`) or the component's log for the cause",
         retryable=True,
     )
 
@@ -121,10 +124,10 @@ class ManifestLost(BackstayError):
         code="manifest-lost",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="To stop static pods, the recovery moves their manifests to another directory, and later moves them back. One "
-        "manifest is now in neither directory, or in both.",
-        next_step="if the manifest is missing, put it at the path that the message names; if there are two, delete the one that "
-        "you do not want",
+        meaning="A recovery stops static pods by temporarily moving their manifests to another directory. One "
+        "manifest is now missing from both directories, or exists in both.",
+        next_step="if the manifest is missing, place it at the path shown in the error message; if there are two, "
+        "delete the one that you do not need",
     )
 
 
@@ -136,11 +139,11 @@ class MembersRunning(BackstayError):
         code="members-running",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="Members of the old cluster still run on other hosts. If this host created a new cluster now, the newest "
-        "writes to those members could be lost.",
-        next_step="suppose that this host's member is called cp1. On each of the other hosts, run `sudo backstay recover "
-        "--stand-by --for cp1`, which stops etcd and prints a --seen option. Then repeat your command on cp1, with "
-        "these options. Or, to accept the loss, add --cluster-name cp1",
+        meaning="Members of the old cluster are still running on other hosts. Creating a new cluster on this host "
+        "now could lose the latest writes to those members.",
+        next_step="run `sudo backstay recover --stand-by --for cp1` on each of the other hosts, replacing cp1 with "
+        "this host's member name. The command stops etcd and prints a --seen option. Then run your command again on "
+        "this host with those options. Alternatively, add --cluster-name cp1 to accept the data loss",
     )
 
 
@@ -149,12 +152,12 @@ class MembersUnaccounted(BackstayError):
         code="members-unaccounted",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="This host cannot create a new cluster yet: etcd on another host could start again and continue the old "
-        "cluster. Then there would be two clusters with different data.",
-        next_step="on the other host, stop etcd with `sudo backstay recover --stand-by --for NAME`. NAME is etcd's --name on "
-        "this host, where you create the new cluster. That command prints a --seen option: add it to your command "
-        "here, and try again. If the other host is lost for good, add --gone MEMBER instead, where MEMBER is the "
-        "--name of the etcd on that host",
+        meaning="This host cannot create a new cluster yet, because etcd on another host could restart and resume "
+        "the old cluster. That would result in two clusters with different data (split brain).",
+        next_step="stop etcd on the other host with `sudo backstay recover --stand-by --for NAME`, where NAME is the "
+        "etcd member name (--name) on this host, which creates the new cluster. Then run your command again here "
+        "with the --seen option that was printed. If the other host is permanently lost, add --gone MEMBER instead, "
+        "where MEMBER is that host's member name",
     )
 
 
@@ -163,14 +166,15 @@ class HostBound(BackstayError):
         code="host-bound",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="This host is waiting for another host to create the new cluster, because somebody ran `backstay recover "
-        "--stand-by --for` here. If etcd started here too, there could be two clusters with different data.",
-        next_step="suppose that this host is cp2, and waits for the host cp1. Choose one of three ways. (1) Finish the recovery "
-        "on cp1; its report ends with the command to run on cp2. (2) If cp1 has not created the cluster yet, swap the "
-        "roles of the two hosts. First run `sudo backstay recover --stand-by --for cp2` on cp1, so that cp1 waits for "
-        "cp2. That command prints a --seen option. Then repeat your command on cp2, and add that option. (3) If cp1 "
-        "is lost for good, repeat your command on cp2 with --gone cp1. In your commands, replace cp1 and cp2 with the "
-        "--name of the etcd on each host",
+        meaning="This host is waiting for another host to create the new cluster, because `backstay recover "
+        "--stand-by --for` was run here. Starting etcd here as well could result in two clusters with different data "
+        "(split brain).",
+        next_step="choose one of the following options, where cp2 stands for this host's etcd member name (--name) "
+        "and cp1 for the member that it is waiting for. (1) Finish the recovery on cp1, which then prints the "
+        "command to run on cp2. (2) If cp1 has not created the cluster yet, swap the roles of the two hosts: run "
+        "`sudo backstay recover --stand-by --for cp2` on cp1 so that it waits for cp2, then run your command again "
+        "on cp2 with the --seen option that was printed. (3) If cp1 is permanently lost, run your command again on "
+        "cp2 with --gone cp1",
     )
 
 
@@ -179,12 +183,12 @@ class DirectoryOutdone(BackstayError):
         code="directory-outdone",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The recovery could lose writes that etcd has confirmed to clients. There are two possible reasons. (1) You "
-        "are recovering from older data than another host has. (2) Your data and the data of another host differ at "
-        "the same revision, so one of the two copies is wrong.",
-        next_step="if the other host has newer data, run the recovery there. If the revisions are equal, copy both data "
-        "directories to one host, and compare them with `backstay kube diff A B`. To recover from this host's data "
-        "anyway, confirm that with --cluster-name NAME, where NAME is the --name of this host's etcd",
+        meaning="The recovery could lose writes that etcd has already acknowledged to clients. Either another host "
+        "has newer data than the recovery source, or the source and another host have different data at the same "
+        "revision, in which case one of them is incorrect.",
+        next_step="if the other host has newer data, run the recovery there. If the revisions are equal, copy both "
+        "data directories to one host and compare them with `backstay kube diff A B`. To recover from this host's "
+        "data anyway, confirm with --cluster-name NAME, where NAME is the etcd member name (--name) on this host",
     )
 
 
@@ -193,10 +197,10 @@ class FounderUnknown(BackstayError):
         code="founder-unknown",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="backstay cannot tell whether the URL of --join leads to the recovered cluster, or to members of the old "
-        "cluster that still run. This host must not join the old cluster.",
-        next_step="run `backstay recover --join URL --founder ID`, where ID is the id of a member of the recovered cluster. On "
-        "the host that you recovered first, `recover` has printed this command at the end of its report",
+        meaning="backstay cannot determine whether the --join URL points to the recovered cluster or to members of "
+        "the old cluster that are still running. This host must not join the old cluster.",
+        next_step="run `backstay recover --join URL --founder ID`, where ID is the ID of a member of the recovered "
+        "cluster. The full command is printed at the end of the `recover` output on the host that you recovered first",
     )
 
 
@@ -205,9 +209,9 @@ class JoinRefused(BackstayError):
         code="join-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.CLUSTER,
-        meaning="This host cannot join the cluster now. For example, the cluster has no majority, or another member is still "
-        "joining.",
-        next_step="correct the problem that the message names, then run the same command again",
+        meaning="This host cannot join the cluster at the moment. For example, the cluster may have lost quorum, or "
+        "another member may still be joining.",
+        next_step="fix the problem described in the error message, then run the same command again",
     )
 
 
@@ -216,8 +220,9 @@ class LeaveRefused(BackstayError):
         code="leave-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.CLUSTER,
-        meaning="The member cannot be removed now: too few other members are healthy, so the cluster would stop.",
-        next_step="repair the other members first; to see what is wrong with them, run `sudo backstay doctor` on their hosts",
+        meaning="The member cannot be removed at the moment because too few of the other members are healthy, so the "
+        "cluster would lose quorum.",
+        next_step="repair the other members first; to diagnose them, run `sudo backstay doctor` on their hosts",
     )
 
 
@@ -226,8 +231,8 @@ class MembershipStuck(BackstayError):
         code="membership-stuck",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
-        meaning="etcd refused several times to add, promote or remove a member.",
-        next_step="correct the problem that the message or etcd's log names",
+        meaning="etcd repeatedly rejected a request to add, promote or remove a member.",
+        next_step="fix the problem described in the error message or the etcd log",
         retryable=True,
     )
 
@@ -237,14 +242,14 @@ class RollbackRefused(BackstayError):
         code="rollback-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="backstay refused to undo a recovery. There are four possible reasons. (1) The recovered cluster runs on "
-        "another host, so this host cannot return to its old data alone. (2) This host was recovered, and later "
-        "stopped with `backstay recover --stand-by`. So it is unclear whether you want to undo only the stop or the "
-        "recovery too. (3) The etcd member of this host was removed from its cluster for good. (4) The writes since "
-        "the recovery span more than a day, and you have not typed the name of the member.",
-        next_step="in case (1), roll back all hosts. First run `sudo backstay recover --stand-by` on every host. On each host, "
-        "the printed plan shows a command with `--rollback --before ID`. When all hosts have stopped, run each of "
-        "these commands on its host. In the other cases, the error shows the command to run",
+        meaning="backstay refused to roll back a recovery for one of the following reasons. (1) The recovered "
+        "cluster is running on another host, so this host cannot be rolled back on its own. (2) This host was "
+        "recovered and later stopped with `backstay recover --stand-by`, so it is unclear whether to undo only the "
+        "stop or the recovery as well. (3) This host's etcd member was permanently removed from its cluster. (4) The "
+        "writes since the recovery span more than a day, and you did not confirm by typing the member name.",
+        next_step="in case (1), roll back all hosts. First run `sudo backstay recover --stand-by` on every host; "
+        "each host prints a plan that includes a command with `--rollback --before ID`. Once all hosts have stopped, "
+        "run that command on each host. In the other cases, the error message shows the command to run",
     )
 
 
@@ -253,9 +258,9 @@ class RepairRefused(BackstayError):
         code="repair-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="`backstay doctor` refused to make or undo a repair. Either there is no repair to undo, or somebody has "
-        "changed a file that the repair affects.",
-        next_step="run `sudo backstay doctor`, which examines the host as it is now",
+        meaning="`backstay doctor` refused to apply or undo a repair. Either there is no repair to undo, or a file "
+        "affected by the repair has been modified.",
+        next_step="run `sudo backstay doctor` to check the current state of the host",
     )
 
 
@@ -264,9 +269,9 @@ class HostUnreachable(BackstayError):
         code="host-unreachable",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.YOU,
-        meaning="backstay cannot run on a host of --hosts through ssh and sudo, or the connection has ended. The host may still "
-        "run etcd, and have the newest data.",
-        next_step="check that you can log in to the host with ssh, and run backstay there with sudo",
+        meaning="backstay could not be run over SSH with sudo on one of the hosts listed in --hosts, or the "
+        "connection was lost. That host may still be running etcd and may have the most recent data.",
+        next_step="check that you can log in to the host over SSH and run backstay there with sudo",
     )
 
 
@@ -275,7 +280,7 @@ class HostsDiffer(BackstayError):
         code="hosts-differ",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The hosts of --hosts cannot work together, because their releases of backstay, their clocks or their clusters "
-        "differ.",
-        next_step="correct the difference that the message names, then run the same command again",
+        meaning="The hosts listed in --hosts are incompatible: they run different backstay versions, their clocks "
+        "are out of sync, or they belong to different clusters.",
+        next_step="fix the mismatch described in the error message, then run the same command again",
     )

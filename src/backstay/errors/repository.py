@@ -8,9 +8,9 @@ class RepositoryMissing(BackstayError):
         code="repository-missing",
         exit_status=ExitStatus.NO_REPOSITORY,
         side=Side.YOU,
-        meaning="This location has no repository of backups: the file `backstay.json` is missing.",
-        next_step="check the location; if it is on a disk or share, mount that first. Only in a new location, create a repository "
-        "with `backstay init REPO --new-identity FILE`",
+        meaning="There is no backup repository at this location: `backstay.json` is missing.",
+        next_step="check the location, and mount it first if it is on a separate disk or network share. Only if this "
+        "is a new location, create a repository with `backstay init REPO --new-identity FILE`",
     )
 
 
@@ -19,10 +19,10 @@ class RepositoryExists(BackstayError):
         code="repository-exists",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The location already has a repository, or files with the names that a repository uses. This command does not "
-        "overwrite them.",
-        next_step="choose an empty location for a new repository. To back up this host into the existing one, copy backstay.toml "
-        "from the host that created it, and run `backstay admit REPO --root-key KIT`",
+        meaning="The location already contains a repository, or files with names that a repository uses. This "
+        "command will not overwrite them.",
+        next_step="choose an empty location for the new repository. To back up this host to the existing repository, "
+        "copy backstay.toml from the host that created it and run `backstay admit REPO --root-key KIT`",
     )
 
 
@@ -31,9 +31,9 @@ class RepositoryUnsafe(BackstayError):
         code="repository-unsafe",
         exit_status=ExitStatus.REFUSED,
         side=Side.STORAGE,
-        meaning="The storage lacks a feature that backstay needs: to write a file only if the file does not exist yet. "
-        "Without this feature, two hosts could overwrite each other's backups.",
-        next_step="use another storage; or, if only one host will ever write to this storage, run the same command "
+        meaning="The storage backend does not support conditional writes (creating a file only if it does not "
+        "already exist). Without them, two hosts could overwrite each other's backups.",
+        next_step="use a different storage backend or, if only one host will ever write to it, run the same command "
         "again with --single-writer",
     )
 
@@ -43,8 +43,8 @@ class RepositoryNewer(BackstayError):
         code="repository-newer",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="The repository, or a file in it, has a format that this release of backstay does not support.",
-        next_step="upgrade backstay on this host to the release that the other hosts of the repository use",
+        meaning="The repository, or a file in it, uses a format that this version of backstay does not support.",
+        next_step="upgrade backstay on this host to the same version as the other hosts that use the repository",
     )
 
 
@@ -53,12 +53,12 @@ class RecipientsTooFew(BackstayError):
         code="recipients-too-few",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="An encrypted repository needs at least two recipients (keys that open the backups), one of them kept "
-        "offline. If the only key were lost, all backups would be lost too.",
-        next_step="add a recipient. For a new repository, use `backstay init REPO --recipient AGE1`, where AGE1 is the "
-        "recipient's public key. For an existing repository, use `backstay recipient add REPO LABEL AGE1 --root-key "
-        "KIT --identity FILE`. KIT is the recovery kit, and FILE has a private key that already opens the backups. "
-        "Add --offline if you keep the private key of the new recipient offline",
+        meaning="An encrypted repository requires at least two recipients (keys that can decrypt the backups), one "
+        "of which must be kept offline. With only one key, losing it would make all backups unreadable.",
+        next_step="add a recipient. For a new repository, run `backstay init REPO --recipient AGE1`, where AGE1 is "
+        "the recipient's public key. For an existing repository, run `backstay recipient add REPO LABEL AGE1 "
+        "--root-key KIT --identity FILE`, where KIT is the recovery kit and FILE contains a private key that can "
+        "already decrypt the backups. Add --offline if the new recipient's private key is kept offline",
     )
 
 
@@ -67,10 +67,9 @@ class ObjectDamaged(BackstayError):
         code="object-damaged",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="A file of the repository is damaged: after backstay wrote it, the content was changed, cut short, or "
-        "replaced by another file.",
-        next_step="run `backstay verify REPO --all` to see which backups are damaged; restore another backup, or restore from "
-        "another copy of the repository",
+        meaning="A file in the repository is corrupt: it was modified, truncated or replaced after backstay wrote it.",
+        next_step="run `backstay verify REPO --all` to see which backups are affected, then restore a different "
+        "backup or restore from another copy of the repository",
     )
 
 
@@ -79,7 +78,7 @@ class ObjectMissing(BackstayError):
         code="object-missing",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="A file that a backup needs is missing from the repository.",
+        meaning="A file required by a backup is missing from the repository.",
         next_step="run `backstay verify REPO --all` to see which backups can still be restored; for the others, use another "
         "copy of the repository",
     )
@@ -90,8 +89,9 @@ class SweptMeanwhile(BackstayError):
         code="swept-meanwhile",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.BACKSTAY,
-        meaning="The cleanup of expired backups deleted a file while this command needed it. This is not a sign of damage.",
-        next_step="run the command again; if the error comes back, `backstay verify REPO --all` shows what is wrong",
+        meaning="A file that this command needed was deleted while expired backups were being pruned. This does not "
+        "indicate corruption.",
+        next_step="run the command again; if the error persists, run `backstay verify REPO --all` to identify the problem",
         retryable=True,
     )
 
@@ -101,9 +101,9 @@ class DocumentTooLarge(BackstayError):
         code="document-too-large",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The command would change too many backups at once: the list of changes would be larger than 16 MiB. Nothing "
-        "was changed.",
-        next_step="run the command several times, each time for fewer backups",
+        meaning="The command would modify too many backups at once: the list of changes would exceed 16 MiB. No "
+        "changes were made.",
+        next_step="run the command several times, with fewer backups each time",
     )
 
 
@@ -112,8 +112,8 @@ class SignatureWrong(BackstayError):
         code="signature-wrong",
         exit_status=ExitStatus.TAMPERED,
         side=Side.STORAGE,
-        meaning="A file of the repository fails the check of its signature. Somebody may have forged or changed the file, or "
-        "copied it from another place.",
+        meaning="A file in the repository failed signature verification. It may have been forged, modified or copied "
+        "from another location.",
         next_step="do not restore from this repository; find out who can write to its storage, and use another copy of the "
         "repository",
     )
@@ -124,10 +124,10 @@ class ChainBroken(BackstayError):
         code="chain-broken",
         exit_status=ExitStatus.TAMPERED,
         side=Side.STORAGE,
-        meaning="The signed list of backups is broken: an entry is missing, was replaced, or does not continue the entry "
-        "before it.",
-        next_step="run `backstay verify REPO --all` to see the damage; use another copy of the repository, or restore a backup "
-        "that `backstay list REPO` still shows: give the backup's full id with --at",
+        meaning="The signed chain of backups is broken: an entry is missing, has been replaced, or does not link to "
+        "the previous entry.",
+        next_step="run `backstay verify REPO --all` to see what is affected. Use another copy of the repository, or "
+        "restore a backup that `backstay list REPO` still shows by passing its full ID to --at",
     )
 
 
@@ -136,12 +136,12 @@ class RepositoryRolledBack(BackstayError):
         code="repository-rolled-back",
         exit_status=ExitStatus.TAMPERED,
         side=Side.STORAGE,
-        meaning="The repository lacks backups or other files that this host saw there earlier. Somebody has deleted them, or "
-        "has replaced the repository with an older copy or with another repository.",
-        next_step="find out who changed the storage. If the change was intended, let this host forget the repository. To do so, "
-        "go to this host's state directory (--state-dir; for root, the default is /var/lib/backstay), and delete the "
-        "subdirectory that is named after the repository's id. That also deletes this host's signing key, so create a "
-        "new one with `backstay admit REPO --root-key FILE`, where FILE is the recovery kit",
+        meaning="The repository is missing backups or other files that this host has seen there before. Either they "
+        "were deleted, or the repository was replaced with an older copy or a different repository.",
+        next_step="find out who modified the storage. If the change was intentional, reset this host's local state "
+        "for the repository: in the state directory (--state-dir, by default /var/lib/backstay for root), delete the "
+        "subdirectory named after the repository ID. This also deletes the host's signing key, so create a new one "
+        "with `backstay admit REPO --root-key FILE`, where FILE is the recovery kit",
     )
 
 
@@ -150,10 +150,10 @@ class KeyUnavailable(BackstayError):
         code="key-unavailable",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The repository is encrypted, and none of the given identities (private keys) can decrypt its files.",
-        next_step="give a private key with --identity FILE or BACKSTAY_IDENTITY. FILE can also be the recovery kit, which was "
-        "printed or saved when the repository was created; `backstay recipient list REPO` lists the keys that open "
-        "the backups",
+        meaning="The repository is encrypted, and none of the specified identities (private keys) can decrypt it.",
+        next_step="specify a private key with --identity FILE or BACKSTAY_IDENTITY. FILE can also be the recovery "
+        "kit that was printed or saved when the repository was created. To list the keys that can decrypt the "
+        "backups, run `backstay recipient list REPO`",
     )
 
 
@@ -162,10 +162,10 @@ class IdentityInvalid(BackstayError):
         code="identity-invalid",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The given text or file is not an identity (private key): a line `AGE-SECRET-KEY-1...` is missing or "
-        "mistyped.",
-        next_step="give a file with a private key, such as `operator.key` or a file from `age-keygen`; or type the key from the "
-        "printed recovery kit",
+        meaning="The specified text or file is not an identity (private key): the `AGE-SECRET-KEY-1...` line is "
+        "missing or mistyped.",
+        next_step="specify a private key file, such as `operator.key` or a file generated by `age-keygen`, or enter "
+        "the key from the printed recovery kit",
     )
 
 
@@ -174,10 +174,10 @@ class SigningKeyInvalid(BackstayError):
         code="signing-key-invalid",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The key with which this host signs backups is missing or cannot be read, or the repository does not trust "
-        "the key.",
-        next_step="if this host has a trusted key in another directory, name the directory with --state-dir; otherwise create a "
-        "new key on this host with `backstay admit REPO --root-key FILE`, where FILE is the recovery kit",
+        meaning="The key that this host uses to sign backups is missing, unreadable, or not trusted by the repository.",
+        next_step="if this host has a trusted signing key in another directory, specify that directory with "
+        "--state-dir; otherwise create a new key on this host with `backstay admit REPO --root-key FILE`, where FILE "
+        "is the recovery kit",
     )
 
 
@@ -186,8 +186,8 @@ class PointNotFound(BackstayError):
         code="point-not-found",
         exit_status=ExitStatus.NOT_RESTORABLE,
         side=Side.YOU,
-        meaning="backstay cannot find the backup that you asked for in the repository.",
-        next_step="choose a backup from the list that `backstay list REPO` prints",
+        meaning="The requested backup was not found in the repository.",
+        next_step="run `backstay list REPO` to see the available backups",
     )
 
 
@@ -196,9 +196,9 @@ class PointUnproven(BackstayError):
         code="point-unproven",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.BACKSTAY,
-        meaning="The restored data does not match the hashes that the backup recorded, so backstay did not keep this data.",
-        next_step="restore an earlier backup, and report a bug in backstay: all stored files are valid, but together they give "
-        "wrong data",
+        meaning="The restored data was discarded because it does not match the hashes recorded in the backup.",
+        next_step="restore an earlier backup and report this as a bug in backstay, because each stored file is valid "
+        "but the combined data is incorrect",
     )
 
 
@@ -207,9 +207,9 @@ class SourceUnsound(BackstayError):
         code="source-unsound",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.CLUSTER,
-        meaning="The snapshot to back up is damaged or incomplete, so no backup was made.",
-        next_step="if the cluster has several members, take the snapshot from another member; `backstay snapshot verify FILE` "
-        "shows the damage",
+        meaning="The source snapshot is corrupt or incomplete, so no backup was created.",
+        next_step="in a multi-member cluster, take the snapshot from a different member; run `backstay snapshot "
+        "verify FILE` for details of the corruption",
     )
 
 
@@ -218,9 +218,10 @@ class RecordTooLarge(BackstayError):
         code="record-too-large",
         exit_status=ExitStatus.REFUSED,
         side=Side.CLUSTER,
-        meaning="A key has a value of more than 64 MiB, which no backup in a repository can hold. No backup was made.",
-        next_step="find out which program writes such values, and make them smaller; until then save the cluster with `backstay "
-        "snapshot save FILE`",
+        meaning="An etcd key has a value larger than 64 MiB, which is the limit for backups in a repository. No "
+        "backup was created.",
+        next_step="find out which application writes these values and reduce their size; in the meantime, back up "
+        "the cluster with `backstay snapshot save FILE`",
     )
 
 
@@ -229,9 +230,9 @@ class CommitLost(BackstayError):
         code="commit-lost",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.STORAGE,
-        meaning="Another host changed the repository at the same time, so this command's backup or change was not stored.",
-        next_step="run the command again; if the error comes back, find out which other host makes backups under the same "
-        "cluster name",
+        meaning="Another host modified the repository concurrently, so this backup or change was not saved.",
+        next_step="run the command again; if the error persists, find out which other host is taking backups under "
+        "the same cluster name",
         retryable=True,
     )
 
@@ -241,9 +242,9 @@ class ImportOvertaken(BackstayError):
         code="import-overtaken",
         exit_status=ExitStatus.LEASE_HELD,
         side=Side.YOU,
-        meaning="Another import is storing the same backups, so this import stopped: each backup must be stored only once.",
-        next_step="wait until the other import has ended, then run this command again: it skips the backups that are already "
-        "stored",
+        meaning="This import was stopped to avoid duplicates, because another import is storing the same backups.",
+        next_step="wait for the other import to finish, then run this command again; backups that are already stored "
+        "will be skipped",
         retryable=True,
     )
 
@@ -253,9 +254,10 @@ class StateUnusable(BackstayError):
         code="state-unusable",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="backstay cannot read or write its state directory (--state-dir). This directory holds the host's signing key "
-        "and a record of the last backup.",
-        next_step="check that the directory exists, that this user can read and write it, and that its disk is not full",
+        meaning="backstay cannot read from or write to its state directory (--state-dir), which contains the host's "
+        "signing key and information about the last backup.",
+        next_step="check that the directory exists, that the current user has read and write access to it, and that "
+        "the disk is not full",
     )
 
 
@@ -264,10 +266,10 @@ class KeyServiceFailed(BackstayError):
         code="key-service-failed",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The key service that encrypts and decrypts backup keys (Vault or AWS KMS) did not answer, or gave an invalid "
-        "answer.",
-        next_step="check that this host reaches the service, and that Vault is unsealed; to restore now, give the private key "
-        "of another recipient with --identity FILE",
+        meaning="The key management service (Vault or AWS KMS) that encrypts and decrypts the backup keys did not "
+        "respond, or returned an invalid response.",
+        next_step="check that the service is reachable from this host and that Vault is unsealed; to restore "
+        "immediately, specify another recipient's private key with --identity FILE",
         retryable=True,
     )
 
@@ -277,9 +279,9 @@ class KeyServiceDenied(BackstayError):
         code="key-service-denied",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The key service (Vault or AWS KMS) refused the credentials of this host, or does not allow this host to use "
-        "the key.",
-        next_step="check the token or role, and its policy: a backup needs the permission `encrypt`, a restore needs `decrypt`",
+        meaning="The key management service (Vault or AWS KMS) rejected this host's credentials or denied access to the key.",
+        next_step="check the token or role and its policy; backups require the `encrypt` permission, and restores "
+        "require `decrypt`",
     )
 
 
@@ -288,10 +290,10 @@ class WriterRevoked(BackstayError):
         code="writer-revoked",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The repository no longer trusts the signing key of this host, so backups that this host adds would be "
-        "ignored.",
-        next_step="find out why the key was revoked; then create a new key on this host with `backstay admit REPO --root-key "
-        "FILE`, where FILE is the recovery kit",
+        meaning="The repository no longer trusts this host's signing key, so any backups that this host adds would "
+        "be ignored.",
+        next_step="find out why the key was revoked, then create a new key on this host with `backstay admit REPO "
+        "--root-key FILE`, where FILE is the recovery kit",
     )
 
 
@@ -300,10 +302,11 @@ class CopyDiverged(BackstayError):
         code="copy-diverged",
         exit_status=ExitStatus.TAMPERED,
         side=Side.STORAGE,
-        meaning="The target is not a copy of the source. Either a file differs between the two, or the target has backups "
-        "that the source has lost or never had. (Old backups that retention has deleted in the source do not cause "
-        "this error.) The command has stopped, and has changed no file that existed at the target.",
-        next_step="find out which of the two repositories is correct; then copy the correct one to an empty location",
+        meaning="The target repository has diverged from the source. Either a file differs between the two, or the "
+        "target contains backups that are missing from the source. (Backups that were deleted from the source by the "
+        "retention policy do not cause this error.) The command was aborted without modifying any existing files in "
+        "the target.",
+        next_step="determine which of the two repositories is correct, then copy it to an empty location",
     )
 
 
@@ -312,10 +315,11 @@ class CompanionsSealed(BackstayError):
         code="companions-sealed",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The certificates and other files in this backup are encrypted, and none of the given identities (private "
-        "keys) can decrypt them.",
-        next_step="run `backstay show REPO --at ID --identity FILE`, where ID is the id of this backup, to see which recipients "
-        "can decrypt these files. Then give the private key of one of these recipients with --identity FILE",
+        meaning="The control-plane files (certificates and other files) in this backup are encrypted, and none of "
+        "the specified identities (private keys) can decrypt them.",
+        next_step="run `backstay show REPO --at ID --identity FILE`, where ID is the backup ID, to see which "
+        "recipients can decrypt these files. Then specify the private key of one of those recipients with --identity "
+        "FILE",
     )
 
 
@@ -324,10 +328,10 @@ class CompanionsMissing(BackstayError):
         code="companions-missing",
         exit_status=ExitStatus.NOT_RESTORABLE,
         side=Side.YOU,
-        meaning="The backup has only the data of etcd, no certificates or other files. Usually it was made without "
-        "--with-companions or the setting `companions` in backstay.toml.",
-        next_step="check with `backstay show REPO --at ID --identity FILE` whether another backup has the files, or copy the "
-        "files from another control plane host",
+        meaning="The backup contains only etcd data, without certificates or other control-plane files. This usually "
+        "means that it was taken without --with-companions or the `companions` setting in backstay.toml.",
+        next_step="run `backstay show REPO --at ID --identity FILE` to check whether another backup contains the "
+        "files, or copy them from another control-plane host",
     )
 
 
@@ -336,11 +340,11 @@ class CompanionUnreadable(BackstayError):
         code="companion-unreadable",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="backstay cannot add a certificate or another file to the backup: the file is missing, cannot be read, or is "
-        "too large.",
-        next_step="run the command on the host that has the files, as a user who may read them. Check --with-companions, or "
-        "`companions` in backstay.toml: each value must be the host's kind of installation (such as kubeadm, k3s or "
-        "rke2), or a path that exists",
+        meaning="A certificate or other control-plane file could not be added to the backup because it is missing, "
+        "unreadable or too large.",
+        next_step="run the command on the host where the files are located, as a user with permission to read them. "
+        "Check that each value of --with-companions (or `companions` in backstay.toml) is either the host's "
+        "installation type, such as kubeadm, k3s or rke2, or an existing path",
     )
 
 
@@ -349,11 +353,11 @@ class RetentionRefused(BackstayError):
         code="retention-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The plan for deleting old backups looks like a mistake or an attack. For example, the plan would delete too "
-        "many backups, or very new ones. backstay also refuses the plan if the newest backup is unverified, or has "
-        "lost most of etcd's keys (checked only with --identity).",
-        next_step="check the plan with `backstay retention plan REPO`; if the plan is correct, add --allow CHECK for each "
-        "safety check that the error names in parentheses",
+        meaning="The retention plan failed a safety check and may be the result of a mistake or an attack. For "
+        "example, it would delete too many backups or very recent ones. backstay also rejects the plan if the latest "
+        "backup is unverified or is missing most of the etcd keys (checked only with --identity).",
+        next_step="review the plan with `backstay retention plan REPO`; if it is correct, add --allow CHECK for each "
+        "safety check shown in parentheses in the error message",
     )
 
 
@@ -362,10 +366,10 @@ class RetentionChanged(BackstayError):
         code="retention-changed",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The plan for deleting old backups has changed since you read it: backups were added, deleted or protected, "
-        "or the retention rules are different now.",
-        next_step="read the new plan with `backstay retention plan REPO` and the same options, then repeat your command with "
-        "the new hash in --plan",
+        meaning="The retention plan has changed since you reviewed it, because backups were added, deleted or "
+        "protected, or the retention rules were modified.",
+        next_step="review the new plan by running `backstay retention plan REPO` with the same options, then run "
+        "your command again and pass the new hash to --plan",
     )
 
 
@@ -374,9 +378,9 @@ class BackupProtected(BackstayError):
         code="backup-protected",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The backup cannot be deleted: it is held, the storage has locked it, or no good backup is newer. Nothing was "
-        "changed in any copy.",
-        next_step="end the hold, wait for the end of the lock, or make a new backup; then repeat the command",
+        meaning="The backup cannot be deleted because it is on hold, it is locked by the storage backend, or there "
+        "is no newer valid backup. No changes were made to any repository.",
+        next_step="release the hold, wait for the lock to expire, or take a new backup, then run the command again",
     )
 
 
@@ -385,9 +389,9 @@ class PointNotExpired(BackstayError):
         code="point-not-expired",
         exit_status=ExitStatus.NOT_RESTORABLE,
         side=Side.YOU,
-        meaning="The backup is not marked for deletion, or it was already deleted, so there is nothing to undo.",
-        next_step="list the marked backups with `backstay list REPO --expired`; a deleted backup may still exist in another "
-        "copy of the repository",
+        meaning="The backup is not marked for deletion or has already been deleted, so there is nothing to undo.",
+        next_step="list the backups that are marked for deletion with `backstay list REPO --expired`; a deleted "
+        "backup may still exist in another copy of the repository",
     )
 
 
@@ -396,10 +400,11 @@ class LeaseHeld(BackstayError):
         code="lease-held",
         exit_status=ExitStatus.LEASE_HELD,
         side=Side.YOU,
-        meaning="Another process has locked this repository to delete old backups or to merge their files. If that process "
-        "has crashed, its lock expires after a minute.",
-        next_step="wait a minute and try again. If you cannot wait, remove the lock, which stops the work of that process. For "
-        "example, if the error calls the lock `lease 12`, run `backstay retention break-lease REPO 12`",
+        meaning="Another process has locked this repository to prune old backups or merge their data files. If that "
+        "process has crashed, the lock expires after one minute.",
+        next_step="wait a minute and try again. If you cannot wait, remove the lock, which aborts the other "
+        "process's work. For example, if the error message refers to `lease 12`, run `backstay retention break-lease "
+        "REPO 12`",
     )
 
 
@@ -408,7 +413,7 @@ class LeaseLost(BackstayError):
         code="lease-lost",
         exit_status=ExitStatus.LEASE_HELD,
         side=Side.YOU,
-        meaning="This command had locked the repository to delete old backups or to merge their files, but another host took "
-        "over the lock. So the command stopped, and deleted nothing more.",
-        next_step="run the command again when the other host has finished: the next run does the rest of the work",
+        meaning="This command had locked the repository to prune old backups or merge their data files, but another "
+        "host took over the lock. The command stopped without deleting anything further.",
+        next_step="run the command again after the other host has finished to complete the remaining work",
     )

@@ -8,9 +8,9 @@ class SettingInvalid(BackstayError):
         code="setting-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="A flag, an environment variable or an entry of the server's configuration file is invalid, or contradicts "
+        meaning="A flag, environment variable or entry in the server configuration file is invalid or conflicts with "
         "another setting.",
-        next_step="correct the setting; `backstay serve --help-all` lists the flags",
+        next_step="fix the setting; run `backstay serve --help-all` to list all flags",
     )
 
 
@@ -19,9 +19,9 @@ class SettingUnsupported(BackstayError):
         code="setting-unsupported",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="`backstay serve` does not start, because it does not support this setting of etcd.",
-        next_step="remove the setting, or start real etcd instead. etcd can use the same data directory, but does not decrypt "
-        "values that were encrypted with --encryption-config",
+        meaning="`backstay serve` cannot start because it does not support this etcd setting.",
+        next_step="remove the setting, or run etcd itself instead. etcd can use the same data directory, but cannot "
+        "decrypt values that were encrypted with --encryption-config",
     )
 
 
@@ -30,10 +30,10 @@ class SeveralMembersWanted(BackstayError):
         code="several-members-wanted",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The settings describe a cluster of several members, or a new member of an existing cluster. `backstay serve` "
-        "always runs as a single member.",
-        next_step="to run several members, start real etcd on every host. To run a single member with `backstay serve`, remove "
-        "the other members from --initial-cluster, and omit --initial-cluster-state",
+        meaning="The settings describe a multi-member cluster or a new member of an existing cluster, but `backstay "
+        "serve` only runs as a single member.",
+        next_step="for a multi-member cluster, run etcd itself on every host. To run a single member with `backstay "
+        "serve`, remove the other members from --initial-cluster and omit --initial-cluster-state",
     )
 
 
@@ -42,9 +42,10 @@ class ListeningFailed(BackstayError):
         code="listening-failed",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="The server cannot listen on an address: another process uses the port, this host does not have the address, "
-        "or the server's user may not listen on this port.",
-        next_step="choose another address, or stop the process that uses the port (`sudo ss -ltnp` shows its name)",
+        meaning="The server cannot listen on an address because the port is already in use, the address does not "
+        "belong to this host, or the user does not have permission to bind to the port.",
+        next_step="choose a different address, or stop the process that is using the port (you can identify it with "
+        "`sudo ss -ltnp`)",
     )
 
 
@@ -53,9 +54,9 @@ class ServerCertificateUnusable(BackstayError):
         code="server-certificate-unusable",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The server cannot read a certificate, a key, a CA or a revocation list, or the key does not belong to the "
-        "certificate.",
-        next_step="check that the file exists, that the server's user can read it, and that the key belongs to the certificate",
+        meaning="The server cannot read a certificate, key, CA or revocation list, or the key does not match the certificate.",
+        next_step="check that the file exists, that the user running the server can read it, and that the key "
+        "matches the certificate",
     )
 
 
@@ -64,9 +65,10 @@ class StoreKeyMissing(BackstayError):
         code="store-key-missing",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The values of the store are encrypted at rest, and the server does not have the right key to decrypt them. "
-        "Nothing was changed.",
-        next_step="start the server with `--encryption-config FILE`, where FILE has the keys of this store",
+        meaning="The values in the database are encrypted at rest, and the server does not have the key needed to "
+        "decrypt them. No changes were made.",
+        next_step="start the server with `--encryption-config FILE`, where FILE contains the encryption keys for "
+        "this database",
     )
 
 
@@ -75,8 +77,8 @@ class StoreNotStarted(BackstayError):
         code="store-not-started",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="A test tried to start a store with `backstay.testing`, and the store did not start.",
-        next_step="read the last lines of the store's log in this message, and correct the cause",
+        meaning="A test tried to start the embedded server with `backstay.testing`, but the server failed to start.",
+        next_step="check the server log lines included in the error message and fix the cause",
     )
 
 
@@ -85,7 +87,7 @@ class StoreDefect(BackstayError):
         code="store-defect",
         exit_status=ExitStatus.ERROR,
         side=Side.BACKSTAY,
-        meaning="The server stopped because of a bug in backstay. No acknowledged write was lost. A request that got no "
-        "answer may or may not have been applied.",
-        next_step="start the server again, and report the bug with the server's log",
+        meaning="The server stopped because of a bug in backstay. No acknowledged writes were lost. Requests that "
+        "did not receive a response may or may not have been applied.",
+        next_step="restart the server and report the bug, including the server log",
     )

@@ -8,9 +8,9 @@ class StorageUnreachable(BackstayError):
         code="storage-unreachable",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="There is no connection to the storage. For example, no server listens at the address, DNS does not know the "
-        "host name, or the connection was lost.",
-        next_step="check the address and the network; then try again",
+        meaning="The storage backend is unreachable. For example, the connection was refused, the host name could "
+        "not be resolved, or the connection was lost.",
+        next_step="check the address and the network connection, then try again",
         retryable=True,
     )
 
@@ -20,7 +20,7 @@ class StorageBusy(BackstayError):
         code="storage-busy",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="The storage is overloaded, limits requests, or answered with a server error.",
+        meaning="The storage backend is overloaded, is throttling requests, or returned a server error.",
         next_step="try again later",
         retryable=True,
     )
@@ -31,7 +31,7 @@ class StorageBrokenOff(BackstayError):
         code="storage-broken-off",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="A transfer to or from the storage ended too early.",
+        meaning="A transfer to or from the storage backend was interrupted.",
         next_step="try again",
         retryable=True,
     )
@@ -42,9 +42,9 @@ class StorageDenied(BackstayError):
         code="storage-denied",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The storage refused access: a directory is read-only or belongs to another user, or the credentials are "
-        "wrong or do not allow this operation.",
-        next_step="check the key or password, its permissions, and the clock of this host",
+        meaning="The storage backend denied access. Either a directory is read-only or owned by another user, or the "
+        "credentials are invalid or do not permit this operation.",
+        next_step="check the access key or password, its permissions, and the system clock on this host",
     )
 
 
@@ -53,10 +53,10 @@ class StorageArchived(BackstayError):
         code="storage-archived",
         exit_status=ExitStatus.STORAGE,
         side=Side.YOU,
-        meaning="The storage has moved files of the repository to an archive class, such as Glacier Deep Archive, in which "
-        "they cannot be read directly.",
-        next_step="change the lifecycle rules of the bucket, so that they skip the repository. Then use the tools of the "
-        "storage to move the files back to a standard class; that can take hours",
+        meaning="Repository files have been moved to an archive storage class, such as Glacier Deep Archive, and "
+        "cannot be read directly.",
+        next_step="change the bucket's lifecycle rules to exclude the repository, then use your storage provider's "
+        "tools to move the files back to a standard storage class, which can take hours",
     )
 
 
@@ -65,8 +65,8 @@ class StorageHostUnknown(BackstayError):
         code="storage-host-unknown",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The file `known_hosts` has no SSH host key for this server, or a different key.",
-        next_step="get the server's key with `ssh-keyscan HOST`, compare its fingerprint with the fingerprint on the server, "
+        meaning="The SSH host key for this server is missing from `known_hosts` or does not match the stored key.",
+        next_step="fetch the host key with `ssh-keyscan HOST`, verify its fingerprint against the one on the server, "
         "and add the key to `known_hosts`",
     )
 
@@ -76,10 +76,10 @@ class StorageCertificate(BackstayError):
         code="storage-certificate",
         exit_status=ExitStatus.STORAGE,
         side=Side.YOU,
-        meaning="The certificate of the server was refused: this host does not trust its CA, or the certificate has expired "
-        "or is for another host name.",
-        next_step="if this host does not trust the CA, add the file with the CA's certificate to the location, as in "
-        "`s3://BUCKET/PREFIX?ca=/path/of/ca.pem`; otherwise, replace the certificate of the server",
+        meaning="The server certificate was rejected because this host does not trust its CA, or because it has "
+        "expired or was issued for a different host name.",
+        next_step="if this host does not trust the CA, add the CA certificate file to the location, as in "
+        "`s3://BUCKET/PREFIX?ca=/path/of/ca.pem`; otherwise, replace the server certificate",
     )
 
 
@@ -88,11 +88,11 @@ class StorageFull(BackstayError):
         code="storage-full",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="The storage has no space left, or a quota is used up. No incomplete backup was left.",
-        next_step="raise the quota, or keep fewer backups. To free space, shorten the retention in backstay.toml. Then run "
-        "`backstay retention plan REPO`, and `backstay retention apply REPO --plan HASH` with the hash and the "
-        "--allow options that the plan prints. A day later, `backstay retention sweep REPO` deletes the expired "
-        "backups. These commands also work when the storage is full",
+        meaning="The storage backend is full or a quota has been exceeded. No partial backup was left behind.",
+        next_step="increase the quota or keep fewer backups. To free up space, shorten the retention period in "
+        "backstay.toml, run `backstay retention plan REPO`, and then run `backstay retention apply REPO --plan HASH` "
+        "with the hash and --allow options shown in the plan. After one day, `backstay retention sweep REPO` deletes "
+        "the expired backups. These commands work even when the storage is full",
     )
 
 
@@ -101,9 +101,9 @@ class StorageAbsent(BackstayError):
         code="storage-absent",
         exit_status=ExitStatus.STORAGE,
         side=Side.YOU,
-        meaning="The directory or bucket for the backups does not exist.",
-        next_step="mount the file system that has the directory, or correct the location; if it is new, create the "
-        "directory or bucket",
+        meaning="The backup directory or bucket does not exist.",
+        next_step="mount the file system that contains the directory, or correct the location; if this is a new "
+        "location, create the directory or bucket",
     )
 
 
@@ -112,8 +112,8 @@ class StorageFailed(BackstayError):
         code="storage-failed",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="The storage answered with an error, and another attempt would probably fail too.",
-        next_step="read the reason in the message; if the storage is a server, its log may have more details",
+        meaning="The storage backend returned an error that is unlikely to be resolved by retrying.",
+        next_step="see the error message for the reason; for remote storage, the server log may contain more details",
     )
 
 
@@ -122,9 +122,9 @@ class StorageNameUnreadable(BackstayError):
         code="storage-name-unreadable",
         exit_status=ExitStatus.STORAGE,
         side=Side.YOU,
-        meaning="backstay cannot list the objects in the storage, because another program created an object with an "
-        "unreadable name.",
-        next_step="delete or rename that object, or keep the backups under another prefix",
+        meaning="backstay cannot list the objects in the storage backend because another application created an "
+        "object with an unreadable name.",
+        next_step="delete or rename that object, or store the backups under a different prefix",
     )
 
 
@@ -133,8 +133,8 @@ class StorageUnsupported(BackstayError):
         code="storage-unsupported",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="The storage does not support an operation that backstay needs here.",
-        next_step="use another storage, or another version of its server",
+        meaning="The storage backend does not support an operation that this command requires.",
+        next_step="use a different storage backend or a different version of the storage server",
     )
 
 
@@ -143,9 +143,9 @@ class StorageReadOnly(BackstayError):
         code="storage-read-only",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="This command or program opened the storage only for reading, and then tried to change an object.",
-        next_step="in your own program, open the storage for writing; if a command of backstay fails with this error, report a "
-        "defect",
+        meaning="The storage was opened read-only, but the command or program then tried to modify an object.",
+        next_step="if you are using the Python library, open the storage for writing; if a backstay command fails "
+        "with this error, report it as a bug",
     )
 
 
@@ -154,8 +154,8 @@ class BlobNotFound(BackstayError):
         code="blob-not-found",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="The storage has no object with this name.",
-        next_step="check the name in a list of the objects, for example with `ls` or `aws s3 ls`",
+        meaning="The storage backend does not contain an object with this name.",
+        next_step="check the name by listing the objects, for example with `ls` or `aws s3 ls`",
     )
 
 
@@ -164,8 +164,8 @@ class BlobExists(BackstayError):
         code="blob-exists",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The storage already has an object with this name, and this command does not overwrite it.",
-        next_step="choose another name",
+        meaning="An object with this name already exists in the storage backend, and this command will not overwrite it.",
+        next_step="choose a different name",
     )
 
 
@@ -174,9 +174,9 @@ class BlobNameInvalid(BackstayError):
         code="blob-name-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="backstay refuses this object name, because some storages do not support it. The name is an absolute path, is "
-        "too long, has unusual characters, or has a part that begins with a dot.",
-        next_step="use letters, digits and `._+=@,-`, with `/` between the parts",
+        meaning="This object name is not allowed because some storage backends do not support it. The name is an "
+        "absolute path, is too long, contains unsupported characters, or has a path component that begins with a dot.",
+        next_step="use only letters, digits and `._+=@,-`, with `/` as the path separator",
     )
 
 
@@ -185,10 +185,10 @@ class BlobTooLarge(BackstayError):
         code="blob-too-large",
         exit_status=ExitStatus.STORAGE,
         side=Side.BACKSTAY,
-        meaning="An object is too large. Either it is in the storage, and larger than backstay expects. Or it was to be "
-        "uploaded with protection against overwriting, which works only up to 64 MiB.",
-        next_step="if a command of backstay fails with this error, report a defect. If your own program uploads through "
-        "backstay's Python library, write smaller objects or allow overwriting",
+        meaning="An object is too large. Either a stored object is larger than backstay expects, or an upload with "
+        "overwrite protection exceeds the 64 MiB limit for such uploads.",
+        next_step="if a backstay command fails with this error, report it as a bug. If you are uploading through the "
+        "backstay Python library, write smaller objects or allow overwriting",
     )
 
 
@@ -197,7 +197,7 @@ class LocationInvalid(BackstayError):
         code="location-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The location is not a valid address of a storage.",
+        meaning="The storage location is not a valid path or URL.",
         next_step="use `DIR`, `file:///DIR`, `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`, "
         "`az://CONTAINER/PREFIX?account=NAME`, `gs://BUCKET/PREFIX` or `sftp://USER@HOST:PORT/DIR`",
     )
@@ -208,8 +208,8 @@ class StorageDriverMissing(BackstayError):
         code="storage-driver-missing",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The Python package for this kind of storage is not installed.",
-        next_step="install the package that the message names",
+        meaning="The Python package required for this storage backend is not installed.",
+        next_step="install the package shown in the error message",
     )
 
 
@@ -218,8 +218,9 @@ class BlobLocked(BackstayError):
         code="blob-locked",
         exit_status=ExitStatus.REFUSED,
         side=Side.STORAGE,
-        meaning="The storage protects the object until a date (object lock), so backstay cannot delete it before that date.",
-        next_step="wait until that date; then `backstay retention sweep REPO` deletes the object",
+        meaning="The object is protected by object lock, so backstay cannot delete it before its retention date.",
+        next_step="wait until the retention date has passed, after which `backstay retention sweep REPO` will delete "
+        "the object",
     )
 
 
@@ -228,9 +229,10 @@ class LockUnsupported(BackstayError):
         code="lock-unsupported",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="This storage or bucket cannot protect an object from deletion until a date (object lock).",
-        next_step="use an S3 bucket with object lock and versioning, or give backstay credentials that are not allowed to "
-        "delete objects",
+        meaning="This storage backend or bucket does not support object lock, which protects objects from deletion "
+        "until a retention date.",
+        next_step="use an S3 bucket with Object Lock and versioning enabled, or give backstay credentials that do "
+        "not allow deleting objects",
     )
 
 

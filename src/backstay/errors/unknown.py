@@ -17,7 +17,7 @@ class Unknown:
     """Whether it is a fact of other hosts."""
 
     def __bool__(self) -> NoReturn:
-        raise TypeError(f"{self.what} is unknown, and neither true nor false")
+        raise TypeError(f"{self.what} is unknown and cannot be used as a boolean")
 
 
 type Maybe[T] = T | Unknown
