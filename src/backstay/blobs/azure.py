@@ -57,16 +57,16 @@ AZURE = ServiceCodes(
     full=frozenset({"RequestBodyTooLarge", "BlockCountExceedsLimit"}),
     archived=frozenset({"BlobArchived", "BlobBeingRehydrated"}),
     next_steps={
-        "AuthorizationPermissionMismatch": "give this identity the role `Storage Blob Data Contributor` for the container; `Owner` "
-        "and `Contributor` do not include the data, and a new role needs some minutes",
-        "AuthorizationFailure": "allow the address of this host in the firewall of the storage account, under `Networking`",
-        "AuthorizationSourceIPMismatch": "create a shared access signature that includes the address of this host",
-        "KeyBasedAuthenticationNotPermitted": "remove the account key: this account accepts only identities with a role",
-        "AuthenticationFailed": "copy the account key again, or create a new shared access signature if it has expired; also check "
-        "the clock of this host",
+        "AuthorizationPermissionMismatch": "assign this identity the `Storage Blob Data Contributor` role on the container; "
+        "`Owner` and `Contributor` do not grant data access, and a new role assignment takes a few minutes to apply",
+        "AuthorizationFailure": "allow this host's IP address in the storage account firewall, under `Networking`",
+        "AuthorizationSourceIPMismatch": "create a shared access signature that allows this host's IP address",
+        "KeyBasedAuthenticationNotPermitted": "remove the account key, because this account only accepts role-based authentication",
+        "AuthenticationFailed": "copy the account key again, or create a new shared access signature if it has expired; "
+        "also check this host's clock",
     },
-    credentials="set AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN, which sudo passes on only with --preserve-env=NAME; or give "
-    "this machine a managed identity",
+    credentials="set AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN (with sudo, use --preserve-env=NAME), or assign a "
+    "managed identity to this machine",
 )
 
 
@@ -94,7 +94,7 @@ class AzureBlobStore(ObjectBlobStore):
     """Objects below a prefix of one container."""
 
     def __init__(self, options: AzureOptions) -> None:
-        at = f" at {options.endpoint}" if options.endpoint else f" of account {options.account}"
+        at = f" at {options.endpoint}" if options.endpoint else f" in account {options.account}"
         super().__init__(
             AZURE,
             _container(options, retries=0),
@@ -117,9 +117,11 @@ def azure_options(
         or first_of(environment, "AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_ACCOUNT_NAME")
     )
     if not account:
-        raise invalid("the account is missing: `az://container/prefix?account=NAME`, or AZURE_STORAGE_ACCOUNT")
+        raise invalid(
+            "the storage account is missing; use `az://container/prefix?account=NAME` or set AZURE_STORAGE_ACCOUNT"
+        )
     if account != connection.get("AccountName", account):
-        raise invalid("the account in the location differs from the account in AZURE_STORAGE_CONNECTION_STRING")
+        raise invalid("the account in the location does not match the account in AZURE_STORAGE_CONNECTION_STRING")
     endpoint = parameters.get("endpoint") or connection.get("BlobEndpoint") or ""
     if not endpoint and (suffix := connection.get("EndpointSuffix")) not in (None, "core.windows.net"):
         endpoint = f"https://{account}.blob.{suffix}"
@@ -128,12 +130,12 @@ def azure_options(
     try:
         b64decode(key, validate=True)
     except (binascii.Error, ValueError) as problem:
-        why = "an account key must be Base64"
+        why = "the account key must be Base64-encoded"
         raise errors.StorageDenied(
-            "the key of the Azure storage account is invalid",
+            "the Azure storage account key is invalid",
             where=f"az://{container}",
             why=why,
-            next_step="copy the key again to AZURE_STORAGE_KEY, or to AccountKey in AZURE_STORAGE_CONNECTION_STRING",
+            next_step="copy the key into AZURE_STORAGE_KEY again, or into AccountKey in AZURE_STORAGE_CONNECTION_STRING",
         ) from problem
     signature = connection.get("SharedAccessSignature") or environment.get("AZURE_STORAGE_SAS_TOKEN", "")
     return AzureOptions(
@@ -158,7 +160,7 @@ def _connection(text: str) -> dict[str, str]:
     """The parts of a connection string, `Name=value;...`; values may hold `=`."""
     parts = [part.partition("=") for part in text.strip().strip(";").split(";") if part.strip()]
     if any(not equals for _, equals, _ in parts):
-        raise invalid("AZURE_STORAGE_CONNECTION_STRING is not of the form `Name=value;...`")
+        raise invalid("AZURE_STORAGE_CONNECTION_STRING is not in the format `Name=value;...`")
     return {name.strip(): value.strip() for name, _, value in parts}
 
 

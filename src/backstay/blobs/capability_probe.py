@@ -57,14 +57,17 @@ def probe(store: BlobStore, clock: Clock, random_source: random.Random) -> Probe
             found.append(
                 STORE_CLOCK_DIFFERS.at(
                     store.location,
-                    f"the storage's clock is {abs(offset):.0f} seconds {'ahead of' if offset > 0 else 'behind'} this host's clock",
+                    f"the storage server's clock is {abs(offset):.0f} seconds "
+                    f"{'ahead of' if offset > 0 else 'behind'} this host's clock",
                 )
             )
         ranges = _reads_ranges(store, name, found)
         locks = _locks(store, name, clock, offset, slowest, found)
         listed = any(blob.name == name for blob in store.list(NAME_PREFIX))
         if not listed:
-            found.append(STORE_LISTS_LATE.at(store.location, f"`{name}` was written but is not listed"))
+            found.append(
+                STORE_LISTS_LATE.at(store.location, f"`{name}` was written but does not appear in the listing")
+            )
     except BaseException:
         _attempt(lambda: store.delete(name))
         raise
@@ -93,11 +96,14 @@ def lifecycle_findings(store: BlobStore) -> list[Finding]:
     lifecycle = lifecycle_of(store)
     findings = [STORE_EXPIRES_OBJECTS.at(store.location, rule) for rule in lifecycle.harmful_rules]
     if lifecycle.is_versioned and lifecycle.expires_versions is Answer.NO:
-        evidence = "the bucket keeps versions, and no lifecycle rule removes them: deleting backups frees no space"
+        evidence = (
+            "the bucket has versioning enabled and no lifecycle rule to expire old versions, so deleting backups "
+            "does not free any space"
+        )
         findings.append(STORE_KEEPS_VERSIONS.at(store.location, evidence))
     elif lifecycle.is_versioned and lifecycle.expires_versions is Answer.UNKNOWN:
         evidence = (
-            "the bucket keeps versions: deleting backups frees space only if a lifecycle rule removes old versions"
+            "the bucket is versioned, so deleting backups frees space only if a lifecycle rule expires old versions"
         )
         findings.append(replace(STORE_KEEPS_VERSIONS.at(store.location, evidence), severity=Severity.NOTE))
     return findings
@@ -114,7 +120,8 @@ def _refuses(store: BlobStore, name: str, first: bytes, second: bytes, found: li
         found.append(
             STORE_OVERWRITES.at(
                 store.location,
-                "the storage does not support conditional writes: one host can overwrite an object that another host wrote",
+                "the storage backend does not support conditional writes, so one host can overwrite an object "
+                "written by another",
             )
         )
         return Answer.NO
@@ -123,12 +130,14 @@ def _refuses(store: BlobStore, name: str, first: bytes, second: bytes, found: li
     if now_there not in (first, second):
         found.append(
             STORE_READS_WRONG.at(
-                store.location, f"backstay wrote `{name}` twice, and the storage returned neither of the two contents"
+                store.location, f"backstay wrote `{name}` twice, but the content read back matches neither write"
             )
         )
     else:
         outcome = (
-            "was refused, but still replaced its content" if refused else "was not refused, although the object existed"
+            "was rejected, but still overwrote the object"
+            if refused
+            else "succeeded even though the object already existed"
         )
         found.append(STORE_OVERWRITES.at(store.location, f"the second attempt to create `{name}` {outcome}"))
     return Answer.NO
@@ -140,7 +149,7 @@ def _reads_ranges(store: BlobStore, name: str, found: list[Finding]) -> Answer:
         part = b"".join(store.get(name, offset=3, length=5))
     except errors.BackstayError as error:
         found.append(
-            STORE_READS_WRONG.at(store.location, f"the storage cannot return only a part of `{name}`: {error}")
+            STORE_READS_WRONG.at(store.location, f"the storage backend failed a range read of `{name}`: {error}")
         )
         return Answer.NO
     if part == whole[3:8]:
@@ -148,7 +157,7 @@ def _reads_ranges(store: BlobStore, name: str, found: list[Finding]) -> Answer:
     found.append(
         STORE_READS_WRONG.at(
             store.location,
-            f"backstay read the whole object `{name}`, and then only a part, but got different bytes for this part",
+            f"a range read of `{name}` returned different bytes than a full read of the object",
         )
     )
     return Answer.NO
@@ -174,7 +183,8 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
         store.delete(name)
         found.append(
             STORE_LOCK_FORGOTTEN.at(
-                store.location, f"`{name}` was locked until {until:%H:%M:%S} UTC, but the storage deleted it earlier"
+                store.location,
+                f"`{name}` was locked until {until:%H:%M:%S} UTC, but the storage backend allowed it to be deleted earlier",
             )
         )
         store.put(name, b"again", create_only=False)
@@ -189,14 +199,18 @@ def _deletes(store: BlobStore, name: str, found: list[Finding]) -> tuple[Answer,
     try:
         store.delete(name)
     except errors.BlobLocked:
-        found.append(STORE_RETAINS_OBJECTS.at(store.location, f"the storage locks new objects, so `{name}` stays"))
+        found.append(
+            STORE_RETAINS_OBJECTS.at(
+                store.location, f"`{name}` could not be removed because the storage backend locks new objects"
+            )
+        )
         return Answer.UNKNOWN, True
     except errors.StorageDenied:
-        found.append(STORE_KEEPS_OBJECTS.at(store.location, f"the storage refused to delete `{name}`"))
+        found.append(STORE_KEEPS_OBJECTS.at(store.location, f"the storage backend refused to delete `{name}`"))
         return Answer.NO, True
     forgotten = all(blob.name != name for blob in store.list(NAME_PREFIX))
     if not forgotten:
-        found.append(STORE_LISTS_LATE.at(store.location, f"`{name}` was deleted but is still listed"))
+        found.append(STORE_LISTS_LATE.at(store.location, f"`{name}` was deleted but still appears in the listing"))
     return Answer.YES, forgotten
 
 

@@ -22,19 +22,19 @@ def is_plain_http(endpoint: str, parameters: Mapping[str, str]) -> bool:
     insists = switch(parameters, "allow-http", default=False)
     if not endpoint:
         if insists:
-            raise invalid("`allow-http` needs an `endpoint`")
+            raise invalid("`allow-http` requires the `endpoint` parameter")
         return False
     parts = urlsplit(endpoint)
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username is not None:
         is_host = "://" not in endpoint and "@" not in endpoint
         raise invalid(
             "`endpoint` must be a URL such as `https://s3.example.org`",
-            f"write `endpoint=https://{endpoint}`" if is_host else "",
+            f"use `endpoint=https://{endpoint}`" if is_host else "",
         )
     if parts.scheme == "http" and not insists and not is_loopback(parts.hostname):
         raise invalid(
-            "its endpoint is plain http: backups would cross the network in clear text",
-            "use `https://`, or add `allow-http=yes` to the parameters of the location to allow that",
+            "the endpoint uses plain HTTP, so backups would be sent over an unencrypted connection",
+            "use `https://`, or add the `allow-http=yes` parameter to the location to allow plain HTTP",
         )
     return parts.scheme == "http"
 
@@ -58,7 +58,7 @@ def authority_of(parameters: Mapping[str, str], environment: Mapping[str, str], 
     path = parameters.get("ca") or first_of(environment, *variables)
     if not path:
         return b""
-    what = "`ca` in the location" if parameters.get("ca") else variables[0]
+    what = "the `ca` parameter" if parameters.get("ca") else variables[0]
     try:
         content = pem_text(read_small(path))
     except OSError as problem:
@@ -66,26 +66,26 @@ def authority_of(parameters: Mapping[str, str], environment: Mapping[str, str], 
     try:
         client_context(authority_pem=content or "empty")  # an empty text would select the CAs of the machine
     except (OSError, ValueError) as problem:
-        why = f"the file has no certificate in PEM (`-----BEGIN CERTIFICATE-----`) that TLS can read; {PEM_RULE}"
+        why = f"the file does not contain a readable PEM certificate (`-----BEGIN CERTIFICATE-----`); {PEM_RULE}"
         raise errors.StorageDenied(
-            f"cannot use `{path}`, the file that {what} names",
+            f"cannot use `{path}`, which is specified by {what}",
             where=path,
             why=why,
-            next_step=f"correct {what}: the file must have the certificate of the CA in PEM format",
+            next_step=f"correct {what}; the file must contain the CA certificate in PEM format",
         ) from problem
     return content.encode()
 
 
 def invalid(why: str, next_step: str = "") -> errors.BackstayError:
     """The error for an invalid location. `parse_location` adds the location without its secrets."""
-    return errors.LocationInvalid("the location of the storage is invalid", why=why, next_step=next_step)
+    return errors.LocationInvalid("invalid storage location", why=why, next_step=next_step)
 
 
 def unreadable(what: str, path: str, problem: OSError) -> errors.BackstayError:
     """The error for an unreadable file that a variable names."""
     return errors.StorageDenied(
-        f"cannot read `{path}`, the file that {what} names",
+        f"cannot read `{path}`, which is specified by {what}",
         where=path,
         why=problem.strerror or "",
-        next_step=f"correct {what}, or the permissions of the file",
+        next_step=f"correct {what} or the file permissions",
     )

@@ -22,7 +22,7 @@ _NOT_IMPLEMENTED = 501
 _NO_KEY = "NoCredentials: "  # the exception of `https.aws_credentials`, as obstore repeats it
 _IN_BATCH = re.compile(r"delete request failed for key .*\(code: (\d{3})\)")
 _NOT_A_STORAGE = "ETag Header missing"
-_NAME_AN_AUTHORITY = "add the file with the CA certificate of the server to the location: `ca=/path/of/ca.pem` (PEM)"
+_NAME_AN_AUTHORITY = "add the server's CA certificate (PEM) to the location with `ca=/path/of/ca.pem`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +71,7 @@ def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.B
     if in_batch and status in (401, 403):
         return errors.StorageDenied(asked.what, where=where, why=why)
     if code in service.archived:
-        why = f"`{asked.name}` is in an archive class of the storage, probably because of a lifecycle rule"
+        why = f"`{asked.name}` is in an archive storage class, probably because of a lifecycle rule"
         return errors.StorageArchived(asked.what, where=where, why=why)
     if code in service.full or status == 507 or (status != 429 and is_about_quota(text)):
         return errors.StorageFull(asked.what, where=where, why=why)
@@ -98,22 +98,25 @@ def _unanswered(text: str, service: ServiceCodes, asked: Asked, why: str) -> err
     """The error for a request without an answer of the service."""
     what, where = asked.what, asked.location
     if any(address in text for address in _ROLE_ADDRESSES):
-        why = "no credentials were given, and this machine has no role"
+        why = "no credentials were provided, and this machine does not have a role assigned"
         return errors.StorageDenied(what, where=where, why=why, next_step=service.credentials)
     if "error sending request" in text:
         return _unconnected(text, asked, why)
     if "credential" in text.lower():
-        why = "no credentials were given, and this machine has no role"
+        why = "no credentials were provided, and this machine does not have a role assigned"
         return errors.StorageDenied(what, where=where, why=why, next_step=service.credentials)
     if _NOT_A_STORAGE in text:
-        why = "the server at this address answers, but not as a storage: it may be a web console or a proxy"
-        next_step = "correct the endpoint in the location: it needs the address and port of the storage's API"
+        why = "the server at this address responded but is not a storage API; it may be a web console or a proxy"
+        next_step = "set the endpoint in the location to the address and port of the storage API"
         return errors.StorageFailed(what, where=where, why=why, next_step=next_step)
     if "incorrectly configured region" in text:
-        why, next_step = "the bucket is in another region", "name its region in the location: `region=NAME`"
+        why, next_step = (
+            "the bucket is in a different region",
+            "specify the bucket's region in the location with `region=NAME`",
+        )
         return errors.StorageFailed(what, where=where, why=why, next_step=next_step)
     if odd := re.search(r'object with invalid path: [^"\n]*"([^"\n]{1,200})"', text):
-        why = f"the storage has an object of another program with an unreadable name: {odd[1]}"
+        why = f"the storage contains an object from another application with an unreadable name: {odd[1]}"
         return errors.StorageNameUnreadable(what, where=where, why=why)
     return errors.StorageBrokenOff(what, where=where, why=why)
 
@@ -124,60 +127,69 @@ def _unconnected(text: str, asked: Asked, why: str) -> errors.BackstayError:
     host = urlsplit(found[0]).netloc if found else "the server"
     certificate = re.search(r"InvalidCertificate\(\s*(?:Other\(\s*OtherError\(\s*)?(\w+)", text)
     if certificate:
-        why, next_step = _CERTIFICATES.get(certificate[1], (f"its certificate was refused: {certificate[1]}", ""))
+        why, next_step = _CERTIFICATES.get(
+            certificate[1], (f"the server certificate was rejected: {certificate[1]}", "")
+        )
         if asked.has_authority and certificate[1] in _DESPITE_AUTHORITY:
             why, next_step = _DESPITE_AUTHORITY[certificate[1]]
         return errors.StorageCertificate(asked.what, where=asked.location, why=f"{host}: {why}", next_step=next_step)
     next_step = ""
     if "dns error" in text:
-        why = f"this host cannot resolve the name {host}"
+        why = f"cannot resolve the host name {host}"
         next_step = next((step for end, step in _NAMES if host.endswith(end)), _NAMES[-1][1])
     elif "ProxyAuthRequired" in text or "Tunnel" in text:
-        why = f"the proxy in HTTPS_PROXY refuses the connection to {host}"
-        next_step = f"correct HTTPS_PROXY, with user and password if the proxy needs them, or add {host} to NO_PROXY"
+        why = f"the proxy specified in HTTPS_PROXY refused the connection to {host}"
+        next_step = f"correct HTTPS_PROXY, including a user name and password if the proxy requires them, or add {host} to NO_PROXY"
     elif "operation timed out" in text or "TimedOut" in text:
-        why = f"{host} does not answer"
+        why = f"{host} is not responding"
         next_step = (
-            "open the port in the firewall; if this host reaches the storage only through a proxy, set HTTPS_PROXY"
+            "open the port in the firewall; if this host can only reach the storage through a proxy, set HTTPS_PROXY"
         )
     elif "ConnectionRefused" in text:
-        why, next_step = f"nothing listens at {host}", "correct the endpoint in the location, or start the storage"
+        why, next_step = (
+            f"{host} refused the connection",
+            "correct the endpoint in the location, or start the storage server",
+        )
     elif "InvalidContentType" in text:
-        why, next_step = f"{host} does not use TLS", "write `http://` in the endpoint, or use the port with TLS"
+        why, next_step = f"{host} does not use TLS", "use `http://` in the endpoint, or connect to the TLS port"
     return errors.StorageUnreachable(asked.what, where=asked.location, why=why, next_step=next_step)
 
 
 _NAMES = (
-    (".amazonaws.com", "correct the region, in the location or in AWS_REGION, or the DNS of this host"),
-    (".blob.core.windows.net", "correct the account in the location, or the DNS of this host"),
-    (".googleapis.com", "correct the DNS of this host"),
-    ("", "correct the endpoint in the location, or the DNS of this host"),
+    (".amazonaws.com", "correct the region in the location or in AWS_REGION, or check this host's DNS configuration"),
+    (".blob.core.windows.net", "correct the account in the location, or check this host's DNS configuration"),
+    (".googleapis.com", "check this host's DNS configuration"),
+    ("", "correct the endpoint in the location, or check this host's DNS configuration"),
 )
 """The ends of server names, and what to correct if this host cannot resolve them."""
 _CERTIFICATES = {
-    "UnknownIssuer": ("its certificate is from an unknown CA", _NAME_AN_AUTHORITY),
-    "CaUsedAsEndEntity": ("its certificate is self-signed, and this host does not trust it", _NAME_AN_AUTHORITY),
-    "Expired": ("its certificate has expired", "renew the certificate, or correct the clock of this host"),
-    "ExpiredContext": ("its certificate has expired", "renew the certificate, or correct the clock of this host"),
-    "NotValidYet": ("its certificate is not valid yet", "correct the clock of this host"),
-    "NotValidYetContext": ("its certificate is not valid yet", "correct the clock of this host"),
+    "UnknownIssuer": ("the server certificate is signed by an unknown CA", _NAME_AN_AUTHORITY),
+    "CaUsedAsEndEntity": ("the server certificate is self-signed and is not trusted by this host", _NAME_AN_AUTHORITY),
+    "Expired": ("the server certificate has expired", "renew the certificate, or correct this host's clock"),
+    "ExpiredContext": ("the server certificate has expired", "renew the certificate, or correct this host's clock"),
+    "NotValidYet": ("the server certificate is not yet valid", "correct this host's clock"),
+    "NotValidYetContext": ("the server certificate is not yet valid", "correct this host's clock"),
     "NotValidForName": (
-        "its certificate is for another name", "use a name from the certificate in the endpoint",
+        "the server certificate was issued for a different host name",
+        "set the endpoint to a host name that is listed in the certificate",
     ),
     "NotValidForNameContext": (
-        "its certificate is for another name", "use a name from the certificate in the endpoint",
+        "the server certificate was issued for a different host name",
+        "set the endpoint to a host name that is listed in the certificate",
     ),
 }  # fmt: skip
 """The words of rustls for a refused certificate, with the reason and the next step."""
 _DESPITE_AUTHORITY = {
     "UnknownIssuer": (
-        "its certificate is not signed by a CA in the given file",
-        "give the file of the CA that signed it; if that is an intermediate CA, the server must send that certificate too",
+        "the server certificate is not signed by any CA in the specified file",
+        "specify the certificate of the CA that signed it; if that is an intermediate CA, the server must also send "
+        "the intermediate certificate",
     ),
     "CaUsedAsEndEntity": (
-        "its certificate is self-signed, and no certificate in the given file has this host as a Subject Alternative Name",
-        "give the server's own certificate, and use one of its names in the endpoint. If it has only a CN, create it again "
-        "with `openssl req -x509 -addext subjectAltName=DNS:NAME,IP:ADDRESS`",
+        "the server certificate is self-signed, and no certificate in the specified file lists this host as a "
+        "Subject Alternative Name",
+        "specify the server certificate itself and use one of its names in the endpoint. If it only has a CN, "
+        "regenerate it with `openssl req -x509 -addext subjectAltName=DNS:NAME,IP:ADDRESS`",
     ),
 }
 
@@ -221,27 +233,28 @@ _STEPS = tuple(
     (re.compile(pattern, re.IGNORECASE | re.DOTALL), step)
     for pattern, step in (
         (r"made to (?:api|console) port|sent to api port",
-         "the endpoint is the web console of MinIO: write the port of its S3 API instead, which is usually 9000"),
-        (r"http request (?:was sent )?to (?:an )?https", "write `https://` in the endpoint"),
+         "the endpoint points to the MinIO web console; use the S3 API port instead (usually 9000)"),
+        (r"http request (?:was sent )?to (?:an )?https", "use `https://` in the endpoint"),
         (r"explicit deny",
-         "a policy forbids this: look for `Deny` in the policies of these credentials, of the bucket and of the organization; "
-         "if it requires server-side encryption, add `sse=AES256` or `sse=aws:kms` to the location"),
+         "a policy denies this request; look for `Deny` in the identity, bucket and organisation policies. If the "
+         "policy requires server-side encryption, add `sse=AES256` or `sse=aws:kms` to the location"),
         (r"not authorized to perform: (kms:\w+)",
-         r"the bucket encrypts with a KMS key: allow these credentials `\1` and `kms:Decrypt` for this key"),
-        (r"not authorized to perform: ([a-z0-9-]+:\w+)", r"give these credentials the permission `\1`"),
+         "the bucket is encrypted with a KMS key; grant these credentials `\\1` and `kms:Decrypt` on that key"),
+        (r"not authorized to perform: ([a-z0-9-]+:\w+)", "grant these credentials the `\\1` permission"),
         (r"does not have (storage\.[\w.]+) access",
-         r"give this account the permission `\1`; the role `roles/storage.objectUser` of the bucket has all that backstay needs"),
+         "grant this account the `\\1` permission; the `roles/storage.objectUser` role on the bucket includes all the "
+         "permissions that backstay needs"),
         (r"insufficient[^<]{0,30}scope|scope[^<]{0,20}not authorized",
-         "allow this machine the access scope `storage-rw`, or set GOOGLE_APPLICATION_CREDENTIALS"),
+         "grant this machine the `storage-rw` access scope, or set GOOGLE_APPLICATION_CREDENTIALS"),
         (r"content-md5 or x-amz-checksum",
-         "the bucket has Object Lock and needs checksums: remove `checksum=none` from the location"),
-        (r"\bcap exceeded", "raise this cap in the settings of your account, or try again tomorrow"),
+         "the bucket uses Object Lock, which requires checksums; remove `checksum=none` from the location"),
+        (r"\bcap exceeded", "increase the cap in your account settings, or try again tomorrow"),
         (r"malformed access key id",
-         "at Backblaze, create an application key, because the master key does not work here: its keyID is for AWS_ACCESS_KEY_ID, "
-         "and its applicationKey for AWS_SECRET_ACCESS_KEY"),
+         "create a Backblaze application key, because the master key is not supported here; set AWS_ACCESS_KEY_ID to "
+         "its keyID and AWS_SECRET_ACCESS_KEY to its applicationKey"),
         (r"region[^<]{0,60} is wrong; expecting ['\"]([\w-]+)",
-         r"add the region of the bucket to the location: `region=\1`"),
-        (r"region name[^<]{0,60} is not valid\. must be one of:[^<]*\bauto\b", "write `region=auto` in the location"),
+         "add the bucket's region to the location: `region=\\1`"),
+        (r"region name[^<]{0,60} is not valid\. must be one of:[^<]*\bauto\b", "set `region=auto` in the location"),
     )
 )  # fmt: skip
 _FULL = re.compile(r"(?:storage cap|quota) exceeded", re.IGNORECASE)

@@ -50,11 +50,11 @@ GCS = ServiceCodes(
     busy=frozenset({"SlowDown", "ServiceUnavailable", "InternalError", "RequestTimeout"}),
     full=frozenset({"EntityTooLarge"}),
     next_steps={
-        "AccessDenied": "give this account the role `roles/storage.objectUser` for the bucket",
-        "ExpiredToken": "get a new token, or set GOOGLE_APPLICATION_CREDENTIALS, whose credentials are renewed",
+        "AccessDenied": "grant this account the `roles/storage.objectUser` role on the bucket",
+        "ExpiredToken": "obtain a new token, or set GOOGLE_APPLICATION_CREDENTIALS so that credentials are refreshed automatically",
     },
-    credentials="run `gcloud auth application-default login` as the user who runs backstay, or set GOOGLE_APPLICATION_CREDENTIALS, "
-    "which sudo passes on only with --preserve-env=NAME",
+    credentials="run `gcloud auth application-default login` as the user who runs backstay, or set "
+    "GOOGLE_APPLICATION_CREDENTIALS (with sudo, use --preserve-env=NAME)",
 )
 
 
@@ -129,6 +129,9 @@ def _bucket(options: GcsOptions, *, retries: int) -> GCSStore:
         return GCSStore(options.bucket, config=config, client_options=client, retry_config=retry_config(retries))
     except BaseError as problem:
         # The message does not repeat the text of obstore, which may contain secrets.
-        why = "the file is neither a key of a service account nor a file from `gcloud auth application-default login`"
-        what = "the credentials for Google cannot be used"
+        why = (
+            "the file is neither a service account key nor a credentials file created by `gcloud auth "
+            "application-default login`"
+        )
+        what = "the Google Cloud credentials cannot be used"
         raise errors.StorageDenied(what, where=options.credentials_file, why=why) from problem

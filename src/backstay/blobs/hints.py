@@ -36,8 +36,8 @@ _UNSUPPORTED = (
 )  # fmt: skip
 """Storages of other programs that backstay cannot write to."""
 _SHARES = ("smb", "cifs", "nfs", "afp")
-_MOUNT_SHARE = "mount the share on this host, and write the directory where it is mounted, such as /mnt/nas/etcd"
-_RCLONE = "name a directory of this host, and copy it after each backup with `rclone copy DIR REMOTE:`"
+_MOUNT_SHARE = "mount the share on this host and specify the mounted directory, such as /mnt/nas/etcd"
+_RCLONE = "specify a local directory and copy it after each backup with `rclone copy DIR REMOTE:`"
 """Not `rclone mount`: it uploads later, and reports no errors, so backstay would verify a backup that never left the host."""
 _BY_RCLONE = (
     "rclone", "swift", "ftp", "ftps", "webdav", "webdavs", "dav", "davs", "dropbox", "onedrive", "drive", "gdrive",
@@ -67,7 +67,7 @@ _OF_PROVIDERS = re.compile(
 def refuse_arn(text: str) -> None:
     """Raise `LocationInvalid` for the ARN of a bucket, as AWS' console shows it."""
     if found := _ARN.fullmatch(text):
-        raise invalid("it is the ARN of a bucket", f"write `s3://{found[1]}`")
+        raise invalid("it is a bucket ARN", f"use `s3://{found[1]}`")
 
 
 def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
@@ -75,26 +75,26 @@ def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
     if os.path.lexists(text):
         return
     if (kind := text.partition(":")[0]) in _UNSUPPORTED and kind != text:
-        why = f"backstay cannot write to `{kind}:`; begin with `./` if it is a directory on this host"
+        why = f"backstay cannot write to `{kind}:`; if this is a local directory, prefix it with `./`"
         raise invalid(why, _instead_of(kind))
     if _OF_WINDOWS.match(text):
-        raise invalid("it is a path of Windows", _MOUNT_SHARE)
+        raise invalid("it is a Windows path", _MOUNT_SHARE)
     place, is_of_borg, backup = text.partition("::")
     if is_of_borg and not place:
         raise invalid(
-            "the repository before `::` is missing, and backstay names backups itself",
-            "write only the repository, for example /mnt/backups",
+            "the repository before `::` is missing, and backstay names backups automatically",
+            "specify only the repository, for example /mnt/backups",
         )
     if is_of_borg and place and backup:
         raise invalid(
-            "`::` does not choose a backup here, as it does in borg",
-            f"write `{fragment('{} --at {}', place, backup)}`",
+            "unlike borg, backstay does not use `::` to select a backup",
+            f"use `{fragment('{} --at {}', place, backup)}`",
         )
     if meant := translated(text):
         parse(meant)  # raises the error for a part that is missing
         raise invalid(
-            "backstay would take it for a directory on this host",
-            f"write `{meant}`; if you mean a directory, begin its name with `./`"
+            "backstay would interpret it as a local directory",
+            f"use `{meant}`; if you meant a local directory, prefix it with `./`"
             + (f"; if it is an NFS share, {_MOUNT_SHARE}" if _OF_NFS.match(text) else ""),
         )
 
@@ -102,26 +102,30 @@ def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
 def refuse_server_as_bucket(text: str) -> None:
     """Raise `LocationInvalid` for a location such as `s3://s3.eu-west-1.amazonaws.com/bucket`."""
     if meant := _with_own_scheme(text):
-        raise invalid("it has the address of the server in place of the bucket", f"write `{meant}`")
+        raise invalid("it contains the server address instead of the bucket name", f"use `{meant}`")
 
 
 def unknown_scheme(text: str, scheme: str, known: Collection[str]) -> errors.BackstayError:
     """The error for a location whose scheme is not one of `known`."""
     if scheme in _SHARES:
-        return invalid(f"backstay does not connect to `{scheme}://` itself", _MOUNT_SHARE)
+        return invalid(f"backstay does not support `{scheme}://` locations directly", _MOUNT_SHARE)
     meant = _with_own_scheme(text)
     return invalid(
-        f"`{scheme}://` is not one of {', '.join(known)}", f"write `{meant}`" if meant else _instead_of(scheme)
+        f"`{scheme}://` is not one of {', '.join(known)}", f"use `{meant}`" if meant else _instead_of(scheme)
     )
 
 
 def unknown_parameter(name: str, scheme: str, known: Collection[str]) -> errors.BackstayError:
     """The error for a parameter that is not one of `known`."""
     if "ca" in known and re.search("verify|insecure", name, re.IGNORECASE):
-        step = "backstay always verifies the server: give its certificate, or that of its CA, with `ca=/path/of/ca.pem`"
+        step = "backstay always verifies the server certificate; specify the certificate or its CA with `ca=/path/of/ca.pem`"
     else:
-        step = f"use only these parameters: {', '.join(sorted(known))}" if known else "remove all from the `?` on"
-    return invalid(f"`{name}` is not a parameter of {scheme} locations", step)
+        step = (
+            f"use only these parameters: {', '.join(sorted(known))}"
+            if known
+            else "remove the `?` and everything after it"
+        )
+    return invalid(f"`{name}` is not a valid parameter for {scheme} locations", step)
 
 
 def _instead_of(kind: str) -> str:
@@ -200,22 +204,24 @@ def missing_directory(root: Path) -> errors.BackstayError:
     what, why, step = f"the directory `{root}` does not exist{here}", "", ""
     if file_status.is_file(root):
         what = f"`{root}` is a file, not a repository"
-        step = "for a snapshot file use `backstay snapshot restore`, `snapshot verify` or `snapshot status`"
+        step = "for a snapshot file, use `backstay snapshot restore`, `snapshot verify` or `snapshot status`"
     elif "$" in location:
-        step = "the shell has not replaced the variable in this path: write the path without single quotes"
+        step = "the shell did not expand the variable in this path; do not enclose the path in single quotes"
     elif location.startswith("~"):
-        step = "the shell has not replaced the `~` in this path: write the path without quotation marks"
+        step = "the shell did not expand the `~` in this path; do not enclose the path in quotes"
     elif point := unmounted(root):
         why, step = not_mounted(point)
     elif root.name == location:
-        step = f"{errors.StorageAbsent.kind.next_step}; if this is a name from a backstay.toml, add --config FILE"
+        step = (
+            f"{errors.StorageAbsent.kind.next_step}; if this is a repository name from backstay.toml, add --config FILE"
+        )
     return errors.StorageAbsent(what, where=location, why=why, next_step=step)
 
 
 def missing_driver(scheme: str, requirement: str, problem: ImportError) -> errors.BackstayError:
     """The error for a location that begins with `scheme`. `requirement` is the package on PyPI."""
     return errors.StorageDriverMissing(
-        f"this host cannot use locations that begin with {scheme}://",
+        f"{scheme}:// locations cannot be used on this host",
         why=f"the Python package `{problem.name}` is not installed",
         next_step=f"install the package: `{_install(requirement)}`",
     )

@@ -247,7 +247,7 @@ def check_name(name: str, *, is_foreign: bool = False) -> str:
     `is_foreign`: another program has chosen the name, so it may have any printable characters, such as the colons of a time.
     """
     if not is_name(name, is_foreign=is_foreign):
-        raise errors.BlobNameInvalid(f"`{name[:LONGEST_NAME]}` cannot be the name of an object in a storage")
+        raise errors.BlobNameInvalid(f"`{name[:LONGEST_NAME]}` is not a valid object name")
     return name
 
 
@@ -308,7 +308,7 @@ def read_all(store: BlobStore, name: str, *, limit_bytes: int) -> bytes:
         raise errors.BlobTooLarge(
             f"the object `{name}` is larger than {limit_bytes} bytes",
             where=store.location,
-            next_step="find out which program wrote this object: backstay never makes it so large",
+            next_step="find out which program wrote this object; backstay never writes one this large",
         )
     return content
 
@@ -333,13 +333,13 @@ def not_found(store: Located, name: str) -> errors.BackstayError:
 
 def unlockable(store: BlobStore) -> errors.BackstayError:
     """The error of stores without locks."""
-    return errors.LockUnsupported("this storage cannot lock objects against deletion", where=store.location)
+    return errors.LockUnsupported("this storage backend does not support object lock", where=store.location)
 
 
 def locked(store: BlobStore, name: str, until: datetime) -> errors.BackstayError:
     """The error for a locked object."""
     return errors.BlobLocked(
-        f"the storage has locked `{name}` against deletion until {until:%Y-%m-%d %H:%M %Z}", where=store.location
+        f"`{name}` is protected from deletion by object lock until {until:%Y-%m-%d %H:%M %Z}", where=store.location
     )
 
 

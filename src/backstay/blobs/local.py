@@ -91,7 +91,7 @@ class LocalStore:
                 raise exists(self, name)
             self._make_parents(final.parent)
             if not file_status.is_dir(final.parent):
-                raise exists(self, name, "a folder in this name already exists as a file")
+                raise exists(self, name, "a directory in this path already exists as a file")
             self._sweep(final.parent)
             temporary, descriptor = hold_file(self._disk, final.parent, _MODE)
         try:
@@ -132,7 +132,7 @@ class LocalStore:
             while offset < end:
                 chunk = os.pread(file.fileno(), min(CHUNK_BYTES, end - offset), offset)
                 if not chunk:
-                    why = f"the file became shorter during the reading: it had {size} bytes, and now has {offset}"
+                    why = f"the file was truncated from {size} to {offset} bytes while it was being read"
                     raise errors.StorageBrokenOff(f"cannot read `{name}`", where=self.location, why=why)
                 offset += len(chunk)
                 yield chunk
@@ -285,12 +285,14 @@ class LocalStore:
         what = f"cannot read or write `{name}`" if name else "cannot list the directory"
         step = step_for(problem.errno)
         if isinstance(problem, RoomRefusedError):
-            step = "make room on this disk, or move the backups to another one, and change their `location` in backstay.toml"
+            step = (
+                "free up space on this disk, or move the backups to another disk and update `location` in backstay.toml"
+            )
             return errors.StorageFull(f"not enough free space in `{where}`", where=where, why=why, next_step=step)
         if problem.errno in _FULL:
             return errors.StorageFull(what, where=where, why=why)
         if problem.errno in _DENIED:
-            step = step or "run the command with sudo, or as a user who may read and write in this directory"
+            step = step or "run the command with sudo, or as a user with read and write access to this directory"
             return errors.StorageDenied(what, where=where, why=why, next_step=step)
         if problem.errno in (errno.EEXIST, errno.EISDIR):
             return exists(self, name)

@@ -58,7 +58,7 @@ _PARAMETERS = {
     "gs": {"endpoint", "allow-http", "ca"},
 }
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://")
-_IN_A_SCRIPT = "(in a script, check that all variables are set)"
+_IN_A_SCRIPT = "(in a script, check that all shell variables are set)"
 _VARIABLE_PREFIXES = {"s3": ("AWS_",), "az": ("AZURE_",), "gs": ("GOOGLE_", "CLOUDSDK_"), "sftp": ("BACKSTAY_SFTP_",)}
 _CONTAINERS = {"s3": "bucket", "az": "container", "gs": "bucket"}
 
@@ -107,7 +107,7 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
         refuse_arn(text)
     if not _URL.match(text):
         if not text or "\0" in text:
-            raise invalid("the location is empty", f"name a directory or a storage {_IN_A_SCRIPT}")
+            raise invalid("the location is empty", f"specify a directory or a storage URL {_IN_A_SCRIPT}")
         if ":" in text or text.startswith("\\\\"):
             refuse_other_syntax(text, _parsed)
         return Location("file", text)
@@ -120,10 +120,11 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
         raise unknown_scheme(text, parts.scheme, SCHEMES)
     if parts.password is not None:
         raise invalid(
-            "it contains a password, which other users of this host could read: use a variable, such as BACKSTAY_SFTP_PASSWORD"
+            "it contains a password, which other users on this host could read; use an environment variable such as "
+            "BACKSTAY_SFTP_PASSWORD instead"
         )
     if parts.fragment:
-        raise invalid("`#` has no meaning in a location; write it as %23")
+        raise invalid("`#` is not allowed in a location; encode it as %23")
     parameters = dict(parse_qsl(parts.query, keep_blank_values=True))
     path = unquote(parts.path)
     known: set[str] = _PARAMETERS.get(parts.scheme, set())
@@ -131,14 +132,14 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
         raise unknown_parameter(unknown[0], parts.scheme, known)
     if parts.scheme == "file":
         if host not in ("", "localhost") or not path.startswith("/"):
-            raise invalid("a file location must be `file:///` and an absolute path")
+            raise invalid("a file URL must consist of `file:///` followed by an absolute path")
         return Location("file", path)
     if not host:
         part = _CONTAINERS.get(parts.scheme, "host")
-        raise invalid(f"the {part} is missing", f"write the {part} behind `{parts.scheme}://` {_IN_A_SCRIPT}")
+        raise invalid(f"the {part} is missing", f"specify the {part} after `{parts.scheme}://` {_IN_A_SCRIPT}")
     if parts.scheme == "sftp":
         if not path.strip("/"):
-            raise invalid("the directory is missing: `sftp://host/srv/backups`")
+            raise invalid("the directory is missing (example: `sftp://host/srv/backups`)")
         return Location("sftp", path, host, port, unquote(parts.username or ""), has_foreign_names=has_foreign_names)
     if parts.scheme == "s3" and "." in parts.netloc:
         refuse_server_as_bucket(text)
@@ -146,8 +147,8 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
         container = _CONTAINERS[parts.scheme]
         is_server = parts.scheme == "s3" and parts.username is None and path.strip("/")
         raise invalid(
-            f"`{parts.scheme}://` must be followed by the {container}; write the server as `?endpoint=URL`",
-            f"write `s3://{path.strip('/')}?endpoint=https://{parts.netloc}`" if is_server else "",
+            f"`{parts.scheme}://` must be followed by the {container}; specify the server with `?endpoint=URL`",
+            f"use `s3://{path.strip('/')}?endpoint=https://{parts.netloc}`" if is_server else "",
         )
     prefix = path.strip("/")
     if prefix:
@@ -191,21 +192,23 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
         given, other = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"
         given, other = (given, other) if key else (other, given)
         raise errors.StorageDenied(
-            f"{given} is set, but {other} is not", where=str(where), next_step=f"set {other} too, or unset {given}"
+            f"{given} is set, but {other} is not", where=str(where), next_step=f"set {other} as well, or unset {given}"
         )
     if not (key.isascii() and key.isprintable()):
-        why = "it contains a character that no access key has"
+        why = "it contains a character that is not valid in an access key"
         raise errors.StorageDenied(
             "AWS_ACCESS_KEY_ID is invalid",
             where=str(where),
             why=why,
-            next_step="copy the key again to AWS_ACCESS_KEY_ID",
+            next_step="copy the key into AWS_ACCESS_KEY_ID again",
         )
     encryption = parameters.get("sse", "aws:kms" if "sse-key" in parameters else "")
     if encryption not in ("", "AES256", "aws:kms", "aws:kms:dsse") or (
         encryption == "AES256" and "sse-key" in parameters
     ):
-        raise invalid("`sse` must be `AES256`, `aws:kms` or `aws:kms:dsse`; only the last two take `sse-key`")
+        raise invalid(
+            "`sse` must be `AES256`, `aws:kms` or `aws:kms:dsse`; `sse-key` can only be used with the last two"
+        )
     checksum = parameters.get("checksum", "sha256").upper()
     if checksum not in ("SHA256", "NONE"):
         raise invalid("`checksum` must be `sha256` or `none`")
@@ -304,4 +307,4 @@ def _account() -> pwd.struct_passwd:
     try:
         return pwd.getpwuid(os.geteuid())
     except KeyError:
-        raise invalid("the user is missing: `sftp://user@host/dir`, with HOME in the environment") from None
+        raise invalid("the user name is missing; use `sftp://user@host/dir` and make sure that HOME is set") from None

@@ -113,7 +113,7 @@ class ObjectBlobStore:
             self._put_at_once(name, path, beginning, create_only=create_only)
             return len(beginning)
         if create_only:
-            why = f"this storage offers protection against overwriting only for uploads of up to {SINGLE_REQUEST_BYTES} bytes"
+            why = f"this storage backend supports overwrite protection only for uploads of up to {SINGLE_REQUEST_BYTES} bytes"
             raise errors.BlobTooLarge(f"cannot create `{name}`", where=self.location, why=why)
         return self._put_large(name, content, chain((beginning,), rest))
 
@@ -179,7 +179,7 @@ class ObjectBlobStore:
                 raise  # the content comes from a local file, which is missing
             raise self._error(problem, name, verb="write") from problem
         if (found := self.stat(name).size) != size:
-            why = f"{size} bytes were sent, but the object in the storage has {found}"
+            why = f"{size} bytes were sent, but the stored object is {found} bytes"
             raise errors.StorageBrokenOff(f"cannot write `{name}`", where=self.location, why=why)
         return size
 
@@ -209,7 +209,7 @@ class ObjectBlobStore:
                 return  # `offset` is not before the end of the object, so there is nothing to read
             raise self._error(problem, name) from problem
         if missing:
-            why = f"the storage ended its answer {missing} bytes too early"
+            why = f"the response was truncated by {missing} bytes"
             raise errors.StorageBrokenOff(f"cannot read `{name}`", where=self.location, why=why)
 
     def stat(self, name: str) -> Blob:

@@ -24,9 +24,9 @@ def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], wher
     """Decrypt the age file `source` to `target`. Raises `DecryptionFailed`, and passes on errors of `target`."""
     if not identities:
         raise errors.DecryptionFailed(
-            "the file is encrypted with age, and you named no identity (secret key) to decrypt it",
+            "the file is encrypted with age, but no identity (private key) was specified",
             where=where,
-            next_step="specify the identity: add --identity FILE, or set the variable BACKSTAY_IDENTITY",
+            next_step="specify the private key with --identity FILE or the BACKSTAY_IDENTITY environment variable",
         )
     noted = _ErrorKeeper(target)
     try:
@@ -35,7 +35,7 @@ def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], wher
         if noted.failure is not None:
             raise noted.failure from None
         raise errors.DecryptionFailed(
-            "the file is encrypted with `age`, and cannot be decrypted", where=where, why=str(problem)
+            "cannot decrypt the age-encrypted file", where=where, why=str(problem)
         ) from problem
 
 
@@ -46,7 +46,7 @@ def open_gpg(source: BinaryIO, target: BinaryIO, environment: Mapping[str, str],
     """
     program = shutil.which("gpg", path=environment.get("PATH", ""))
     if program is None:
-        raise errors.GpgMissing("the file is encrypted with gpg", where=where, why="the program `gpg` was not found",
+        raise errors.GpgMissing("the file is encrypted with gpg", where=where, why="the `gpg` binary was not found",
                                        next_step="install gnupg")  # fmt: skip
     command = [program, "--batch", "--no-tty", "--quiet", "--pinentry-mode", "error", "--decrypt", "--output", "-"]
     os.lseek(source.fileno(), 0, os.SEEK_SET)  # gpg reads from the position of the descriptor
@@ -66,7 +66,7 @@ def open_gpg(source: BinaryIO, target: BinaryIO, environment: Mapping[str, str],
             status = process.wait()
         if status:
             messages.seek(0)
-            why = messages.read(2000).decode(errors="replace").strip() or f"gpg ended with status {status}"
+            why = messages.read(2000).decode(errors="replace").strip() or f"gpg exited with status {status}"
             raise errors.DecryptionFailed(
                 "gpg cannot decrypt the file", where=where, why=why, next_step=_about_gpg(why, where)
             )
@@ -83,10 +83,14 @@ def _about_gpg(message: str, file: str) -> str:
     """The next step for a message of gpg; empty if it is not about a key."""
     if "No secret key" in message:
         return (
-            "import the secret key as this user with `gpg --import KEY-FILE`: --identity takes only keys of age and SSH"
+            "import the private key as the current user with `gpg --import KEY-FILE`; --identity only accepts age "
+            "and SSH keys"
         )
     if "pinentry" in message.lower():
-        return f"gpg needs a passphrase: run `{suggest(ROUTINE, 'gpg --output plain.db --decrypt {}', file)}`, and use plain.db"
+        return (
+            f"gpg requires a passphrase; run `{suggest(ROUTINE, 'gpg --output plain.db --decrypt {}', file)}` and use "
+            "plain.db instead"
+        )
     return ""
 
 

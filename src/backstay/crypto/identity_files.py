@@ -19,10 +19,10 @@ lazy from backstay.crypto.pyrage_import import pyrage
 _AGE_FILE = ("age-encryption.org/v1", "-----BEGIN AGE ENCRYPTED FILE-----")
 _PUBLIC = ("age1", "ssh-")
 _UNSUPPORTED = (
-    ("AGE-SECRET-KEY-PQ-", "post-quantum identities of age"),
-    ("AGE-PLUGIN-", "identities of age plugins"),
+    ("AGE-SECRET-KEY-PQ-", "post-quantum age identities"),
+    ("AGE-PLUGIN-", "age plugin identities"),
 )
-_BY_HAND = "decrypt the backup with `age -d -i IDENTITY`, and specify the decrypted file instead of the backup"
+_BY_HAND = "decrypt the backup with `age -d -i IDENTITY` and specify the decrypted file instead"
 
 
 def read_age_identities(texts: Sequence[tuple[str, str]]) -> list[Any]:
@@ -51,8 +51,12 @@ def is_ssh_key(text: str) -> bool:
 def mistyped(secret: str, where: str) -> errors.BackstayError:
     """The error for a key of age with a wrong letter, or with a wrong number of letters."""
     length, wanted = len(secret), len(AGE_IDENTITY) + AGE_LETTERS
-    why = f"the key has {length} letters instead of {wanted}" if length != wanted else "one of its letters is wrong"
-    return errors.IdentityInvalid("the secret key (AGE-SECRET-KEY-1...) is mistyped", where=where, why=why)
+    why = (
+        f"the key has {length} characters, expected {wanted}"
+        if length != wanted
+        else "one of its characters is incorrect"
+    )
+    return errors.IdentityInvalid("the private key (AGE-SECRET-KEY-1...) is mistyped", where=where, why=why)
 
 
 def no_identity(text: str, where: str) -> errors.BackstayError:
@@ -61,15 +65,15 @@ def no_identity(text: str, where: str) -> errors.BackstayError:
         return errors.IdentityInvalid(
             "the identity file is itself encrypted",
             where=where,
-            next_step="decrypt the identity file with `age -d`, and specify the decrypted file",
+            next_step="decrypt the identity file with `age -d` and specify the decrypted file",
         )
     if SIGNING_KEY in text.upper():
         return errors.IdentityInvalid(
-            "the file has only a key that signs, and no key that decrypts",
+            "the file contains a signing key but not a decryption key",
             where=where,
             next_step=advice(
-                "specify a file such as operator.key, whose key begins with AGE-SECRET-KEY-1; `backstay "
-                "recipient list REPO` shows which keys decrypt the backups"
+                "specify a file such as operator.key that contains a key beginning with AGE-SECRET-KEY-1; run "
+                "`backstay recipient list REPO` to see which keys can decrypt the backups"
             ),
         )
     for line in _lines(text):
@@ -78,13 +82,12 @@ def no_identity(text: str, where: str) -> errors.BackstayError:
                 return errors.IdentityInvalid(f"backstay does not support {what}", where=where, next_step=_BY_HAND)
         if line.startswith(_PUBLIC):
             return errors.IdentityInvalid(
-                "the file has a public key, which cannot decrypt",
+                "the file contains a public key, which cannot be used for decryption",
                 where=where,
-                next_step=f"specify the secret key instead: its file usually contains {AGE_IDENTITY} or BEGIN OPENSSH PRIVATE KEY",
+                next_step=f"specify the private key instead; its file usually contains {AGE_IDENTITY} or BEGIN "
+                "OPENSSH PRIVATE KEY",
             )
-    return errors.IdentityInvalid(
-        "the file contains no identity (a secret key for the program `age`, or a private SSH key)", where=where
-    )
+    return errors.IdentityInvalid("the file does not contain an identity (an age or SSH private key)", where=where)
 
 
 def _lines(text: str) -> list[str]:
@@ -101,11 +104,11 @@ def _ssh_identity(content: bytes, where: str) -> Any:
         written = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
         return pyrage.ssh.Identity.from_buffer(written)
     except TypeError:  # how cryptography reports a missing password
-        why = "the key has a passphrase"
+        why = "the key is protected by a passphrase"
     except ValueError, UnsupportedAlgorithm, pyrage.IdentityError:
         pass
     step = (
-        "copy the key file, remove the passphrase of the copy (ssh-keygen has the option -p for that), and specify the copy"
+        "copy the key file, remove the passphrase from the copy with the -p option of ssh-keygen, and specify the copy"
         if "pass" in why or "crypt" in why
         else ""
     )
@@ -113,5 +116,5 @@ def _ssh_identity(content: bytes, where: str) -> Any:
         "the SSH key cannot be used",
         where=where,
         why=why,
-        next_step=step or "use another SSH key: age supports ed25519 and RSA keys",
+        next_step=step or "use a different SSH key; age supports ed25519 and RSA keys",
     )

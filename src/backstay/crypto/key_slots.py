@@ -27,8 +27,9 @@ AGE = "age"
 SALT_SIZE = 16
 LARGEST_SLOT = 1 << 20
 _ONLY_AGE = (
-    "a repository needs a public key of age, `age1...`: `age-keygen -y FILE` prints the one of a secret key, and `backstay init` "
-    "makes a new pair with --new-identity FILE; SSH and gpg keys work only for single files"
+    "a repository requires an age public key (`age1...`). Run `age-keygen -y FILE` to print the public key for an "
+    "existing private key, or `backstay init` with --new-identity FILE to generate a new key pair. SSH and gpg keys "
+    "can only be used for standalone files"
 )
 
 
@@ -132,7 +133,7 @@ class AgeIdentity:
         try:
             return pyrage.x25519.Identity.from_str(self.secret)
         except pyrage.IdentityError:
-            raise errors.IdentityInvalid("the secret key (AGE-SECRET-KEY-1...) is mistyped or incomplete") from None
+            raise errors.IdentityInvalid("the private key (AGE-SECRET-KEY-1...) is mistyped or incomplete") from None
 
 
 def identity_of(secret: bytes) -> AgeIdentity:
@@ -168,11 +169,11 @@ class PassphraseRule:
         # A trust document may come from an attacker. Without these limits, it could make this process use all memory.
         if not (8 <= len(self.salt) <= 64 and 1 <= self.iterations <= 64 and 1 <= self.lanes <= 64):
             raise ValueError(
-                "the settings for the passphrase (Argon2id) have an invalid salt, or invalid iterations or lanes"
+                "the Argon2id passphrase parameters contain an invalid salt, iteration count or lane count"
             )
         if not 8 * self.lanes <= self.memory_kib <= 4 << 20:
             raise ValueError(
-                f"the settings for the passphrase (Argon2id) have an invalid memory size: {self.memory_kib} KiB"
+                f"the Argon2id passphrase parameters contain an invalid memory size: {self.memory_kib} KiB"
             )
 
     def identity(self, passphrase: str) -> AgeIdentity:

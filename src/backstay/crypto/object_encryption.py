@@ -105,7 +105,7 @@ class EpochKey:
 
     def __post_init__(self) -> None:
         if len(self.secret) != _SECRET_SIZE:
-            raise ValueError(f"an encryption key must have {_SECRET_SIZE} bytes, but this key has {len(self.secret)}")
+            raise ValueError(f"an encryption key must be {_SECRET_SIZE} bytes, got {len(self.secret)}")
 
 
 class Header(NamedTuple):
@@ -131,20 +131,20 @@ class Trailer(NamedTuple):
 def decode_header(data: bytes, where: str) -> Header:
     """The header in the first bytes of an object. Raises `ObjectDamaged`, `RepositoryNewer`."""
     if len(data) < HEADER_SIZE:
-        raise damaged(where, f"it has only {len(data)} bytes, and its header alone needs {HEADER_SIZE}")
+        raise damaged(where, f"it is only {len(data)} bytes long, but the header alone requires {HEADER_SIZE}")
     image = bytes(data[:HEADER_SIZE])
     magic, kind, suite, day, random, salt, prefix, commitment = _HEADER.unpack(image)
     if magic != MAGIC:
         if magic[:4] == MAGIC[:4]:
             raise errors.RepositoryNewer(
-                f"this release of backstay cannot read the file `{where}`", where=where, why=f"its format is {magic!r}"
+                f"this version of backstay cannot read `{where}`", where=where, why=f"its format is {magic!r}"
             )
-        raise damaged(where, "it does not begin like an object of backstay")
+        raise damaged(where, "it does not begin with a backstay object header")
     if kind not in ObjectClass.__members__.values() or suite not in Suite.__members__.values():
         raise errors.RepositoryNewer(
-            f"this release of backstay cannot read the file `{where}`",
+            f"this version of backstay cannot read `{where}`",
             where=where,
-            why=f"its header names a file type ({kind}) or an encryption method ({suite}) that this release does not know",
+            why=f"its header specifies a file type ({kind}) or encryption method ({suite}) that this version does not support",
         )
     return Header(ObjectClass(kind), Suite(suite), EpochId(day, random), salt, prefix, commitment, image)
 
@@ -152,12 +152,12 @@ def decode_header(data: bytes, where: str) -> Header:
 def decode_trailer(data: bytes, size: int, where: str) -> Trailer:
     """The trailer in the last 20 bytes of an object of `size` bytes. Raises `ObjectDamaged`."""
     if len(data) != TRAILER_SIZE or size < HEADER_SIZE + LENGTH_SIZE + TAG_SIZE + TRAILER_SIZE:
-        raise damaged(where, f"it has {size} bytes, less than the smallest object")
+        raise damaged(where, f"it is only {size} bytes long, which is below the minimum object size")
     offset, length, number, magic = _TRAILER.unpack(data)
     if magic != TRAILER_MAGIC or offset < HEADER_SIZE or offset + LENGTH_SIZE + length + TRAILER_SIZE != size:
-        raise damaged(where, "its trailer is wrong: it was cut short or changed")
+        raise damaged(where, "its trailer is invalid, so it has been truncated or modified")
     if not TAG_SIZE <= length <= LARGEST_FRAME:
-        raise damaged(where, f"its last frame has {length} bytes")
+        raise damaged(where, f"its last frame has an invalid length ({length} bytes)")
     return Trailer(offset, length, number)
 
 
@@ -166,7 +166,7 @@ class SealWriter:
 
     def __init__(self, kind: ObjectClass, repository: str, epoch: EpochKey | None, salt: bytes) -> None:
         if len(salt) != SALT_SIZE:
-            raise ValueError(f"a salt must have {SALT_SIZE} bytes, but this salt has {len(salt)}")
+            raise ValueError(f"a salt must be {SALT_SIZE} bytes, got {len(salt)}")
         suite, identifier = Suite.PLAINTEXT, PLAIN_EPOCH
         if epoch is not None:
             suite, identifier = Suite.AES_256_GCM, epoch.id
@@ -192,7 +192,7 @@ class SealWriter:
         sealed = self._sealer.seal(self._number, content, is_last)
         if len(sealed) > LARGEST_FRAME:
             raise ValueError(
-                f"a frame of {len(content)} bytes is too large: encrypted, it may have at most {LARGEST_FRAME}"
+                f"a frame of {len(content)} bytes is too large; the limit after encryption is {LARGEST_FRAME} bytes"
             )
         self._number += 1
         self.size += LENGTH_SIZE + len(sealed)
@@ -208,7 +208,9 @@ class SealReader:
             raise damaged(where, f"its encryption method is {header.suite.name}, which this repository does not allow")
         key, prefix, commitment = _derive(epoch, header.salt, repository, header.kind)
         if not hmac.compare_digest(commitment, header.commitment) or prefix != header.prefix:
-            raise damaged(where, "its encryption key does not fit: the object, or the stored key, was changed")
+            raise damaged(
+                where, "its encryption key does not match, so either the object or the stored key has been modified"
+            )
         self._opener = _Sealer(header.suite, key, prefix, header.image)
         self._where = where
 
@@ -216,13 +218,13 @@ class SealReader:
         """The content of frame `number`; `sealed` are its bytes without the length. Raises `ObjectDamaged`."""
         content = self._opener.open(number, sealed, is_last) if len(sealed) >= TAG_SIZE else None
         if content is None:
-            raise damaged(self._where, f"part {number} of the object was changed or moved")
+            raise damaged(self._where, f"part {number} of the object has been modified or moved")
         return content
 
 
 def damaged(where: str, why: str) -> errors.BackstayError:
     """The error for an object that differs from what was written."""
-    return errors.ObjectDamaged(f"`{where}` is damaged", where=where, why=why)
+    return errors.ObjectDamaged(f"`{where}` is corrupt", where=where, why=why)
 
 
 def _derive(epoch: EpochKey | None, salt: bytes, repository: str, kind: ObjectClass) -> tuple[bytes, bytes, bytes]:

@@ -71,12 +71,12 @@ def read_recipients(texts: Sequence[str], environment: Mapping[str, str]) -> Rec
             raise errors.RecipientInvalid(
                 f"the file `{other}` does not exist",
                 where=other,
-                next_step="correct the path of the file with the public key",
+                next_step="correct the path to the public key file",
             )
         raise errors.Usage(
             "cannot encrypt one file with both age and gpg",
-            why=f"`{_short(for_age[0])}` is a recipient of age, but `{_short(other)}` is not",
-            next_step="specify only recipients of age, or only recipients of gpg",
+            why=f"`{_short(for_age[0])}` is an age recipient, but `{_short(other)}` is not",
+            next_step="specify either only age recipients or only gpg recipients",
         )
     if for_age:
         return AgeRecipients(tuple(texts), tuple(_age_recipient(text) for text in texts))
@@ -187,7 +187,7 @@ class GpgRecipients:
             copying.result()
             if status:
                 messages.seek(0)
-                why = messages.read(2000).decode(errors="replace").strip() or f"gpg ended with status {status}"
+                why = messages.read(2000).decode(errors="replace").strip() or f"gpg exited with status {status}"
                 raise errors.EncryptionFailed("cannot encrypt with gpg", where=self.program, why=why)
 
 
@@ -214,7 +214,7 @@ def gpg_environment(environment: Mapping[str, str]) -> dict[str, str]:
 def _gpg_recipients(texts: Sequence[str], environment: Mapping[str, str]) -> GpgRecipients:
     program = shutil.which("gpg", path=environment.get("PATH", ""))
     if program is None:
-        raise errors.GpgMissing(f"cannot encrypt to `{_short(texts[0])}`", why="the program `gpg` was not found")
+        raise errors.GpgMissing(f"cannot encrypt to `{_short(texts[0])}`", why="the `gpg` binary was not found")
     spoken = gpg_environment(environment)
     return GpgRecipients(program, tuple(_fingerprint(program, text, spoken) for text in texts), spoken)
 
@@ -245,14 +245,14 @@ def _fingerprint(program: str, text: str, environment: Mapping[str, str]) -> str
         copy = suggest(ROUTINE, "gpg --export {} | sudo gpg --import", _short(text))
         raise errors.RecipientInvalid(
             f"cannot encrypt to `{_short(text)}`",
-            why=f"it is not a public key of age or SSH, and gpg's keyring {keyring} has no such key"
+            why=f"it is not an age or SSH public key and was not found in the gpg keyring {keyring}"
             + (f" ({why[-1]})" if why else ""),
-            next_step=f"check the name with `gpg --list-keys`. With sudo, gpg uses root's keyring: `{copy}` copies your key "
-            "there",
+            next_step="check the name with `gpg --list-keys`. Under sudo, gpg uses root's keyring; copy your key "
+            f"there with `{copy}`",
         )
     usable = [fingerprint for abilities, fingerprint in keys if "E" in abilities and "D" not in abilities]
     if not usable:
-        raise _invalid(text, "its key is expired, revoked or disabled, or cannot encrypt")
+        raise _invalid(text, "the key is expired, revoked or disabled, or cannot be used for encryption")
     if len(usable) > 1:
         raise _invalid(text, f"it matches {len(usable)} keys: {', '.join(usable)}")
     return usable[0]

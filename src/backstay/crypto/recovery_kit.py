@@ -46,7 +46,7 @@ def _derived_identity(root: SigningKey) -> AgeIdentity:
 
 def read_kit(text: str, where: str) -> RecoveryKit:
     """The kit in `text`. Raises `SigningKeyInvalid`. A mistyped identity is left out, because the root key works without it."""
-    root = read_signing_key(text, where, if_none="give the recovery kit of this repository with --root-key FILE")
+    root = read_signing_key(text, where, if_none="specify this repository's recovery kit with --root-key FILE")
     return RecoveryKit(root, _identities_in(text))
 
 

@@ -65,19 +65,22 @@ def read_signing_keys(text: str, where: str, *, if_none: str = "") -> tuple[Sign
     found = []
     for digits, line in keys_in(text, SIGNING_KEY, SIGNING_DIGITS):
         if not _KEY_DIGITS.fullmatch(digits.lower()):
-            why = f"it has {len(digits)} digits after {SIGNING_KEY} instead of {SIGNING_DIGITS}"
+            why = f"it has {len(digits)} digits after {SIGNING_KEY}, expected {SIGNING_DIGITS}"
             if len(digits) == SIGNING_DIGITS:
-                why = "one of its digits is not 0 to 9 or a to f"
+                why = "it contains a character that is not a hexadecimal digit (0-9, a-f)"
             raise errors.SigningKeyInvalid(
-                "the signing key has a typing mistake",
+                "the signing key is mistyped",
                 where=f"{where}:{line}",
                 why=why,
-                next_step="compare the key with its original, and correct it",
+                next_step="compare the key with the original and correct it",
             )
         found.append(SigningKey(bytes.fromhex(digits)))
     if not found:
         raise errors.SigningKeyInvalid(
-            "the file has no signing key", where=where, why=f"no line contains {SIGNING_KEY}...", next_step=if_none
+            "the file does not contain a signing key",
+            where=where,
+            why=f"no line contains {SIGNING_KEY}...",
+            next_step=if_none,
         )
     return tuple(found)
 
@@ -87,10 +90,10 @@ def read_signing_key(text: str, where: str, *, if_none: str = "") -> SigningKey:
     keys = read_signing_keys(text, where, if_none=if_none)
     if len(keys) > 1:
         raise errors.SigningKeyInvalid(
-            "the file must have only one signing key",
+            "the file must contain exactly one signing key",
             where=where,
-            why=f"the file has {len(keys)} signing keys",
-            next_step="remove all signing keys from the file except the key that you need",
+            why=f"the file contains {len(keys)} signing keys",
+            next_step="remove all signing keys from the file except the one that you need",
         )
     return keys[0]
 
@@ -109,8 +112,8 @@ def sign_document(fields: Mapping[str, Any], key: SigningKey) -> bytes:
     document = body + b"\n" + _signature_line(key.public, key.sign(_DOMAIN + body)) + b"\n"
     if len(document) > LARGEST_DOCUMENT:
         raise errors.DocumentTooLarge(
-            "the command would change too many backups at once",
-            why=f"the list of changes would have {len(document)} bytes; the limit is {LARGEST_DOCUMENT} bytes",
+            "the command would modify too many backups at once",
+            why=f"the list of changes would be {len(document)} bytes; the limit is {LARGEST_DOCUMENT} bytes",
         )
     return document
 
@@ -147,14 +150,14 @@ def read_document(
     """
     lines = data.split(b"\n")
     if len(data) > LARGEST_DOCUMENT or len(lines) != 3 or lines[2]:
-        raise _damaged(where, "it does not have exactly two lines")
+        raise _damaged(where, "it does not consist of exactly two lines")
     if is_checked:
         return SignedDocument((parse or parse_object)(lines[0], where), lines[1][_KEY_PLACE].decode())
     key, signature = _signature_in(lines[1], where)
     try:
         _public_key(key).verify(signature, _DOMAIN + lines[0])
     except InvalidSignature, ValueError:
-        raise errors.SignatureWrong(f"the signature of `{where}` is wrong", where=where) from None
+        raise errors.SignatureWrong(f"the signature on `{where}` is invalid", where=where) from None
     return SignedDocument((parse or parse_object)(lines[0], where), key)
 
 
@@ -163,16 +166,16 @@ def _signature_in(line: bytes, where: str) -> tuple[str, bytes]:
     signed = parse_object(line, where)
     key, signature = signed.get("key"), signed.get("signature")
     if set(signed) != {"key", "signature"} or not isinstance(key, str) or not isinstance(signature, str):
-        raise _damaged(where, "its second line does not name a key and a signature")
+        raise _damaged(where, "its second line does not contain a key and a signature")
     if not _KEY_DIGITS.fullmatch(key):
-        raise _damaged(where, "the key that signed it is not 64 hex digits")
+        raise _damaged(where, "its signing key does not consist of 64 hex digits")
     try:
         raw = base64.b64decode(signature, validate=True)
     except binascii.Error, ValueError:
-        raise _damaged(where, "its signature is not base64") from None
+        raise _damaged(where, "its signature is not valid base64") from None
     # The line must be exactly as `sign_document` writes it. Otherwise base64 or JSON could be changed without an error.
     if line != _signature_line(key, raw):
-        raise _damaged(where, "its second line is not exactly as backstay writes it")
+        raise _damaged(where, "its second line is not in canonical form")
     return key, raw
 
 
@@ -189,11 +192,11 @@ def _public_key(key: str) -> Ed25519PublicKey:
 def parse_object(data: bytes, where: str) -> dict[str, Any]:
     """Parse a JSON object. Raises `ObjectDamaged`, also for repeated fields, NaN, and objects that are nested too deeply."""
     if len(data) > MOST_CONTAINERS and data.count(b"{") + data.count(b"[") > MOST_CONTAINERS:
-        raise _damaged(where, f"it has more than {MOST_CONTAINERS:,} objects and lists")
+        raise _damaged(where, f"it contains more than {MOST_CONTAINERS:,} objects and arrays")
     try:
         parsed = _DECODER.decode(data.decode("ascii"))
     except (ValueError, RecursionError) as problem:
-        raise _damaged(where, f"it is not valid JSON for a document ({str(problem)[:80]})") from None
+        raise _damaged(where, f"it is not a valid JSON document ({str(problem)[:80]})") from None
     if not isinstance(parsed, dict):
         raise _damaged(where, "it is not a JSON object")
     return parsed
@@ -202,7 +205,7 @@ def parse_object(data: bytes, where: str) -> dict[str, Any]:
 def _without_repeats(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     fields = dict(pairs)
     if len(fields) != len(pairs):
-        raise ValueError("a JSON object has the same field twice")
+        raise ValueError("a JSON object contains a duplicate field")
     return fields
 
 
@@ -214,4 +217,4 @@ _DECODER = json.JSONDecoder(object_pairs_hook=_without_repeats, parse_constant=_
 
 
 def _damaged(where: str, why: str) -> errors.BackstayError:
-    return errors.ObjectDamaged(f"`{where}` is damaged", where=where, why=why)
+    return errors.ObjectDamaged(f"`{where}` is corrupt", where=where, why=why)

@@ -175,7 +175,7 @@ def _publish(disk: Disk, held: Held, final: Path) -> None:
         if problem.errno not in (errno.EEXIST, errno.ENOTEMPTY):
             raise
         raise errors.TargetExists(
-            f"`{final}` was created by another program while this command was running",
+            f"`{final}` was created by another process while this command was running",
             where=str(final),
             why="this command does not overwrite existing files or directories",
         ) from problem

@@ -17,8 +17,8 @@ from backstay.runtime import file_status
 
 Buffers = Sequence[bytes | bytearray | memoryview]
 
-_LOSS = "so a power failure may cost the newest files there"
-_PRIVATE = "restrict who may read a file, so other users may be able to read what backstay writes there"
+_LOSS = "so recently written files may be lost in a power failure"
+_PRIVATE = "enforce file permissions, so other users may be able to read the files that backstay writes there"
 _MOST_BUFFERS = 1000  # below IOV_MAX (1024 on Linux and macOS)
 _PIECE_BYTES = 128 << 10
 """Larger writes are slower, by up to a second for a gigabyte.

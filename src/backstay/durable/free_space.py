@@ -51,7 +51,7 @@ def require_room(
     if free is not None:
         free += leftovers
         if free < needed_bytes:
-            why = f"{size_text(needed_bytes)} are needed, and {size_text(free)} are free"
+            why = f"{size_text(needed_bytes)} required, {size_text(free)} available"
     try:
         grant_room(existing, needed_bytes - leftovers, can_wait=can_wait)
     except RoomRefusedError as refusal:
@@ -66,7 +66,7 @@ def require_room(
         raise errors.TargetFull(
             f"{what} would exceed the file size limit of this process",
             where=str(existing),
-            why=f"the file needs {size_text(largest_file_bytes)}, and the limit is {size_text(limit)}",
+            why=f"the file requires {size_text(largest_file_bytes)}, but the limit is {size_text(limit)}",
             next_step="raise the limit with `ulimit -f unlimited` in a root shell, or with LimitFSIZE= in the systemd unit",
         )
     return free

@@ -20,9 +20,9 @@ def require_outside_git(path: Path, option: str) -> None:
     tree = working_tree_of(path)
     if tree is not None:
         raise errors.Usage(
-            f"backstay does not write secret keys to `{path}`",
+            f"refusing to write private keys to `{path}`",
             where=option,
-            why=f"the path is inside the git working tree `{tree}`, so the keys could be committed by accident",
+            why=f"the path is inside the git working tree `{tree}`, so the keys could be committed accidentally",
             next_step="specify a path outside that working tree",
         )
 

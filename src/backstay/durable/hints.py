@@ -20,14 +20,16 @@ _REFUSED = (errno.EACCES, errno.EPERM)
 def step_for(number: int | None) -> str:
     """The next step for this `errno`; empty if the usual next step is right."""
     if number in _SHARE_IS_GONE:
-        return "the connection to the share is lost: unmount the share and mount it again, then repeat the command"
+        return "the connection to the network share was lost; unmount and remount the share, then run the command again"
     if number == errno.EROFS:
         return (
-            "use another disk, or find out with `dmesg` why this one is read-only: Linux makes it so after a disk error"
+            "use another disk, or check `dmesg` to find out why this one is read-only; Linux remounts a file system "
+            "read-only after a disk error"
         )
     if number in _REFUSED and os.geteuid() == 0:
         return (
-            "root was refused, so sudo does not help. On an NFS share, root often has no rights (`root_squash`): run the command "
-            "as the owner of the directory. Elsewhere, SELinux may refuse: `ausearch -m avc` shows that"
+            "access was denied to root, so sudo will not help. NFS shares often restrict root (`root_squash`); in "
+            "that case, run the command as the directory's owner. Otherwise, check for SELinux denials with "
+            "`ausearch -m avc`"
         )
     return ""

@@ -118,8 +118,8 @@ def not_mounted(point: str) -> tuple[str, str]:
     """The reason and the next step for a mount point at which nothing is mounted."""
     if point in points_of_units(UNITS):
         start = suggest(ROUTINE, "systemctl start {}", point)
-        return f"a systemd unit has a disk or share for `{point}`, but it is not mounted", f"mount it first: `{start}`"
-    why = f"/etc/fstab has a disk or share for `{point}`, but it is not mounted"
+        return f"a systemd unit defines a mount at `{point}`, but it is not mounted", f"mount it first: `{start}`"
+    why = f"`{point}` is listed in /etc/fstab but is not mounted"
     return why, f"mount it first: `{suggest(ROUTINE, 'mount {}', point)}`"
 
 

@@ -58,7 +58,7 @@ class NamelessFile(io.FileIO):
         except errors.TargetFull as problem:
             if not self.is_in_memory:
                 raise
-            warn(f"{problem.what}, so it is kept in memory; {MOVE_SCRATCH}")
+            warn(f"{problem.what}, so it will be kept in memory; {MOVE_SCRATCH}")
 
     def expect(self, size: int, *, can_wait: bool = False) -> None:
         """Settle the place for about `size` bytes."""
@@ -132,9 +132,9 @@ class DrillDisk(LocalDisk, Closing):
     def require_database(self, directory: Path, size: int, *, beside_bytes: int = 0) -> None:
         """Find room for the database, which is the next file that a restore creates, and for other files. Raises `TargetFull`."""
         self._next = self._new_file(directory)
-        self._next.require(size, "the drill's database", can_wait=True)
+        self._next.require(size, "the restore test database", can_wait=True)
         on_disk = 0 if self._next.is_in_memory else size
-        require_room(directory, on_disk + beside_bytes, "the drill", next_step=MOVE_SCRATCH, can_wait=True)
+        require_room(directory, on_disk + beside_bytes, "the restore test", next_step=MOVE_SCRATCH, can_wait=True)
 
     def create(self, path: Path, mode: int) -> int:
         if not os.path.isdir("/proc/self/fd"):

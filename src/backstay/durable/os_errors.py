@@ -24,7 +24,7 @@ def refuse_occupied(target: Path) -> None:
         return
     if not file_status.is_dir(target) or file_status.is_symlink(target):
         raise errors.TargetExists(
-            f"`{target}` is a file or a symbolic link, but must be a directory", where=str(target)
+            f"`{target}` must be a directory, but is a file or a symbolic link", where=str(target)
         )
     if names := sorted(path.name for path in target.iterdir()):
         more = f" and {len(names) - 1} more" if len(names) > 1 else ""
@@ -59,10 +59,13 @@ def target_error(problem: OSError, target: Path, *, needed_bytes: int = 0) -> er
     why = problem.strerror or str(problem)
     where, step = str(problem.filename or target), step_for(problem.errno)
     if isinstance(problem, RoomRefusedError):
-        step = "make room on this disk, or use another one; `scratch_dir` in backstay.toml, or TMPDIR, moves temporary files"
+        step = (
+            "free up space on this disk or use another one; to move temporary files, set `scratch_dir` in "
+            "backstay.toml or TMPDIR"
+        )
         return errors.TargetFull(f"not enough free space for `{target}`", where=where, why=why, next_step=step)
     if problem.errno in (errno.ENOSPC, errno.EDQUOT):
-        why += f"; it needs at least {size_text(needed_bytes)}" if needed_bytes else ""
+        why += f"; at least {size_text(needed_bytes)} is required" if needed_bytes else ""
         return errors.TargetFull(f"cannot write `{target}`: no space left", where=where, why=why)
     if problem.errno in (errno.EEXIST, errno.ENOTEMPTY):
         return errors.TargetExists(f"`{target}` exists", where=where, why=why)

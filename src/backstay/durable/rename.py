@@ -18,9 +18,9 @@ def move(source: Path, target: Path, disk: Disk | None = None) -> None:
     disk = disk or LocalDisk()
     if os.path.lexists(target):
         raise errors.TargetExists(
-            f"cannot move `{source}` to `{target}`, because the target already exists",
+            f"cannot move `{source}` to `{target}` because the target already exists",
             where=str(target),
-            next_step=f"give the existing `{target}` another name",
+            next_step=f"rename the existing `{target}`",
         )
     with translated(target):
         os.rename(source, target)

@@ -27,13 +27,13 @@ def replaced_file(path: Path) -> Path:
         return path
     status, file = path.stat(), path
     if not stat.S_ISREG(status.st_mode):
-        raise errors.TargetUnwritable(f"the link `{path}` does not lead to a regular file", where=str(path))
+        raise errors.TargetUnwritable(f"the symbolic link `{path}` does not point to a regular file", where=str(path))
     for _ in range(_MOST_LINKS):
         if not file_status.is_symlink(file):
             return file
         if file.lstat().st_uid not in (0, os.geteuid(), status.st_uid):
             raise errors.TargetUnwritable(
-                f"backstay does not write through the link `{file}`",
+                f"refusing to write through the symbolic link `{file}`",
                 where=str(path),
                 why="the link and its target have different owners",
                 next_step=f"if the link is correct, specify `{path.resolve()}` instead",

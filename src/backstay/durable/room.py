@@ -24,7 +24,7 @@ Without its notes, a run on a filling disk could neither back up to another disk
 """
 ALWAYS_IN_MEMORY_BYTES = 4 << 20
 """A temporary file up to this size counts as ordinary memory of the process."""
-MOVE_SCRATCH = "name a directory on another disk with `scratch_dir` in backstay.toml, or with TMPDIR"
+MOVE_SCRATCH = "set `scratch_dir` in backstay.toml, or TMPDIR, to a directory on another disk"
 SCRATCH_PER_BYTE = 3
 """A backup with its drill takes up to so many times the database as scratch space."""
 LOG_FILE_BYTES = 64 << 20
@@ -79,15 +79,19 @@ def _grant_disk(target: Path | int, size: int, *, can_wait: bool) -> None:
     free = disk.f_bavail * disk.f_frsize
     if not total:
         return
-    figures = f"{size_text(size)} are needed, {size_text(free)} are free"
+    figures = f"{size_text(size)} required, {size_text(free)} available"
     if free - size < etcd_reserve(total) and is_etcd_disk(target):
-        raise RoomRefusedError(errno.ENOSPC, f"{figures}, and {size_text(etcd_reserve(total))} must stay free for etcd")
+        raise RoomRefusedError(
+            errno.ENOSPC, f"{figures}, of which {size_text(etcd_reserve(total))} is reserved for etcd"
+        )
     if disk.f_files and disk.f_favail < _RESERVE_INODES and is_etcd_disk(target):
-        raise RoomRefusedError(errno.ENOSPC, f"the last {disk.f_favail} inodes must stay free for etcd")
+        raise RoomRefusedError(errno.ENOSPC, f"the remaining {disk.f_favail} inodes are reserved for etcd")
     if can_wait and isinstance(target, Path):
         limit = eviction_limit(target, total, Path(os.environ.get("BACKSTAY_HOST_ROOT") or machine.root()))
         if limit and free - size < limit <= free:
-            raise RoomRefusedError(errno.ENOSPC, f"{figures}, and the kubelet evicts pods below {size_text(limit)}")
+            raise RoomRefusedError(
+                errno.ENOSPC, f"{figures}, and the kubelet evicts pods when free space falls below {size_text(limit)}"
+            )
 
 
 def _grant_memory(target: Path | int, size: int, *, can_wait: bool) -> None:
@@ -96,7 +100,7 @@ def _grant_memory(target: Path | int, size: int, *, can_wait: bool) -> None:
         return
     if isinstance(target, int) and is_in_memory(target):
         if available_memory() - size < _MEMORY_RESERVE_BYTES:
-            raise RoomRefusedError(errno.ENOSPC, "the temporary file is in memory, and memory has become scarce")
+            raise RoomRefusedError(errno.ENOSPC, "the temporary file is held in memory, and memory is running low")
         return
     mount = mount_of(target)
     if mount is None or mount.file_system not in _IN_MEMORY:
@@ -106,6 +110,6 @@ def _grant_memory(target: Path | int, size: int, *, can_wait: bool) -> None:
     if available and size > granted:  # 0 means unknown
         raise RoomRefusedError(
             errno.ENOSPC,
-            f"it is a {mount.file_system}, which takes memory; {size_text(size)} are needed, and only "
-            f"{size_text(max(0, granted))} of the available {size_text(available)} can be spared",
+            f"the file system is memory-backed ({mount.file_system}); {size_text(size)} is required, but only "
+            f"{size_text(max(0, granted))} of the available {size_text(available)} can be used",
         )

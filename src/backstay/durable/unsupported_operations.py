@@ -31,7 +31,7 @@ def lacks(target: Path | int, what: str) -> None:
         return
     _known.add(device)
     where = target if isinstance(target, Path) else os.path.dirname(os.readlink(f"/proc/self/fd/{target}"))
-    warn(f"the file system of `{where}` cannot {what}")
+    warn(f"the file system containing `{where}` cannot {what}")
 
 
 def warn(sentence: str) -> None:

@@ -158,7 +158,7 @@ class AwsCredentials:
 def _ask_botocore(variables: Mapping[str, str]) -> ExpiringCredentials:
     sts = urlsplit(variables.get("AWS_ENDPOINT_URL_STS") or variables.get("AWS_ENDPOINT_URL", ""))
     if "AWS_WEB_IDENTITY_TOKEN_FILE" in variables and sts.scheme == "http" and not is_loopback(sts.hostname or ""):
-        raise NoCredentials(f"{sts.hostname} is reached by plain http: the token would cross the network in plain text")
+        raise NoCredentials(f"the connection to {sts.hostname} uses plain HTTP, so the token would be sent unencrypted")
     try:
         done = subprocess.run(
             python_command("backstay.https.botocore_credentials"),
@@ -170,12 +170,12 @@ def _ask_botocore(variables: Mapping[str, str]) -> ExpiringCredentials:
         )
         answer = json.loads(done.stdout)
     except subprocess.TimeoutExpired:
-        raise NoCredentials(f"the search for credentials did not end within {_TIMEOUT_SECONDS} seconds") from None
+        raise NoCredentials(f"the credential lookup timed out after {_TIMEOUT_SECONDS} seconds") from None
     except OSError, subprocess.CalledProcessError, ValueError:
-        raise NoCredentials("botocore, which finds AWS credentials, cannot be started") from None
+        raise NoCredentials("cannot run botocore to look up AWS credentials") from None
     if "error" in answer:
         raise NoCredentials(answer["error"])
-    _log.info("AWS credentials come from %s, and expire at %s", answer["method"], answer["until"] or "no time")
+    _log.info("using AWS credentials from %s (expiry: %s)", answer["method"], answer["until"] or "none")
     return ExpiringCredentials(
         credentials=Credentials(answer["key"], answer["secret"], answer["token"]),
         until=datetime.fromisoformat(answer["until"]) if answer["until"] else None,

@@ -10,8 +10,8 @@ import botocore.exceptions
 import botocore.session
 
 _NEEDS_AWS = (
-    "backstay cannot read this kind of credentials, such as those of `aws login`. Let `aws` provide them: use another profile, "
-    "with `credential_process = aws configure export-credentials --profile NAME`"
+    "backstay cannot read this type of credentials, such as those created by `aws login`. To obtain them through the "
+    "AWS CLI, use another profile that sets `credential_process = aws configure export-credentials --profile NAME`"
 )
 _OF_ADDRESSES = ("endpoint_url", "use_fips_endpoint", "use_dualstack_endpoint", "ignore_configured_endpoint_urls")
 
@@ -23,7 +23,7 @@ def find_credentials() -> dict[str, object]:
     session = botocore.session.Session()
     credentials = session.get_credentials()
     if credentials is None:
-        return {"error": "no credentials were given, and this machine has no role"}
+        return {"error": "no credentials were provided, and this machine does not have an IAM role"}
     frozen = credentials.get_frozen_credentials()
     # botocore has no public name for the time. `aws configure export-credentials` reads the same attribute.
     until = getattr(credentials, "_expiry_time", None)
@@ -54,7 +54,7 @@ if __name__ == "__main__":
         answer = {"error": _NEEDS_AWS}
     except botocore.exceptions.ConfigParseError as problem:
         answer = {
-            "error": f"{problem}. It must be an INI file with unique [sections], in UTF-8 without a byte-order mark"
+            "error": f"{problem}. The file must be in INI format with unique [sections], encoded as UTF-8 without a byte-order mark"
         }
     except Exception as problem:  # botocore also passes on the errors of files, of JSON and of helper programs
         answer = {"error": " ".join(str(problem).split())[:500] or type(problem).__name__}

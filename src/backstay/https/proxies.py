@@ -63,7 +63,7 @@ def proxy_for(address: str, environment: Mapping[str, str] = os.environ) -> Prox
         return None
     proxy, scheme = urlsplit(named), urlsplit(address).scheme
     if proxy.scheme != "http" or not proxy.hostname:
-        raise UnsupportedProxy(f"the proxy for {scheme} is not an address such as http://proxy.example.org:3128")
+        raise UnsupportedProxy(f"the {scheme} proxy must be a URL such as http://proxy.example.org:3128")
     return Proxy(proxy.hostname, proxy.port or _DEFAULT_PORTS["http"], proxy_headers(proxy))
 
 
@@ -87,11 +87,11 @@ def _request_tunnel(connection: socket.socket, proxy: Proxy, address: str) -> No
     while not answer.endswith(b"\r\n\r\n"):
         byte = connection.recv(1)  # one at a time, because the bytes after the answer belong to the tunnel
         if not byte or len(answer) > _LONGEST_ANSWER:
-            raise ConnectionAbortedError(f"the proxy {proxy.host}:{proxy.port} sent no complete answer")
+            raise ConnectionAbortedError(f"the proxy {proxy.host}:{proxy.port} sent an incomplete response")
         answer += byte
     status = answer.split(b"\r\n", 1)[0].decode("ascii", "replace")
     if status.split(" ")[1:2] != ["200"]:
-        raise ConnectionRefusedError(f"the proxy {proxy.host}:{proxy.port} answered {status}")
+        raise ConnectionRefusedError(f"the proxy {proxy.host}:{proxy.port} returned {status}")
 
 
 def _value(name: str, environment: Mapping[str, str]) -> str:

@@ -36,7 +36,7 @@ def exchange(
     """Send one request. The CAs in the file `authority` or in `authority_pem` replace the machine's CAs. Raises `NoAnswer`."""
     parts = urlsplit(address)
     if parts.hostname is None:
-        raise NoAnswer("the address has no host")
+        raise NoAnswer("the URL does not contain a host")
     variables = proxy_variables(environment)
     request = f"{method} to {parts.netloc.rpartition('@')[2]}"  # the path may be a secret
     try:
@@ -53,7 +53,7 @@ def exchange(
         raise NoAnswer(str(problem) or type(problem).__name__) from problem
     except ValueError:
         # The message quotes the header that cannot be sent, which may be a token.
-        raise NoAnswer("its address or a header, such as a token with a line break, cannot be sent") from None
+        raise NoAnswer("the URL or a header is invalid (for example, a token contains a line break)") from None
     if len(response.body) > LARGEST_ANSWER:
-        raise NoAnswer("the answer is too long")
+        raise NoAnswer("the response is too large")
     return response

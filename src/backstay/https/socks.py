@@ -43,7 +43,7 @@ def _request_socks(connection: socket.socket, proxy: SplitResult, host: str, por
         while len(received) < size:
             received += (piece := connection.recv(size - len(received)))
             if not piece:
-                raise ConnectionAbortedError(f"the proxy {proxy.hostname} has closed the connection")
+                raise ConnectionAbortedError(f"the proxy {proxy.hostname} closed the connection")
         return received
 
     connection.sendall(b"\x05\x01\x00" if proxy.username is None else b"\x05\x02\x00\x02")
@@ -52,9 +52,9 @@ def _request_socks(connection: socket.socket, proxy: SplitResult, host: str, por
         connection.sendall(b"\x01" + counted(unquote(proxy.username or "")) + counted(unquote(proxy.password or "")))
         method = answer(2)[1]
     if method:
-        raise ConnectionRefusedError(f"the proxy {proxy.hostname} does not accept the login")
+        raise ConnectionRefusedError(f"authentication with the proxy {proxy.hostname} failed")
     connection.sendall(b"\x05\x01\x00\x03" + counted(host) + port.to_bytes(2))
     _, status, _, address_type = answer(4)
     if status:
-        raise ConnectionRefusedError(f"the proxy {proxy.hostname} answered with the SOCKS error {status}")
+        raise ConnectionRefusedError(f"the proxy {proxy.hostname} returned SOCKS error {status}")
     answer(({1: 4, 4: 16}.get(address_type) or answer(1)[0]) + 2)

@@ -3,7 +3,10 @@
 import ssl
 from enum import Enum, auto
 
-PEM_RULE = "a PEM file must be complete, have LF or CRLF line endings, and be ASCII or UTF-8 without indentation or empty lines"
+PEM_RULE = (
+    "a PEM file must be complete, use ASCII or UTF-8 with LF or CRLF line endings, "
+    "and not contain indentation or blank lines"
+)
 """The explanation for a file that OpenSSL rejects. OpenSSL's own messages, such as "PEM lib", do not give the cause."""
 
 

@@ -20,8 +20,8 @@ def pack(content: bytes, level: int = LEVEL) -> bytes:
     """One zstd frame with its size in the header. Raises `RecordTooLarge` if `unpack` would refuse it."""
     if len(content) > LARGEST_CONTENT:
         raise errors.RecordTooLarge(
-            "a value in etcd is too large for a backup",
-            why=f"the key and its value take {size_text(len(content))}; the limit is {size_text(LARGEST_CONTENT)}",
+            "an etcd value is too large to back up",
+            why=f"the key and value total {size_text(len(content))}; the limit is {size_text(LARGEST_CONTENT)}",
         )
     return zstd.compress(content, level)
 
@@ -47,7 +47,7 @@ def unpack(packed: bytes, where: str, *, largest: int = LARGEST_CONTENT) -> byte
     try:
         content = decompressor.decompress(packed, largest + 1)
     except zstd.ZstdError as problem:
-        raise damaged(where, f"its content cannot be unpacked ({problem})") from problem
+        raise damaged(where, f"its content cannot be decompressed ({problem})") from problem
     if not decompressor.eof or decompressor.unused_data or len(content) > largest:
-        raise damaged(where, "its content is truncated, too large, or followed by other bytes")
+        raise damaged(where, "its content is truncated, too large, or followed by trailing data")
     return content

@@ -52,7 +52,7 @@ class DamageReports:
 
     def add(self, name: str) -> None:
         """Report a file. Raises nothing, so that the reader's own error reaches the user."""
-        _log.info("reporting %s in %s as damaged", name, self._store.location)
+        _log.info("reporting %s in %s as corrupt", name, self._store.location)
         self._forget_verdicts([name])
         for store in self._stores:
             with suppress(errors.BackstayError):

@@ -61,7 +61,7 @@ def decode_description(data: bytes) -> Description:
     fields.finish()
     if document.key not in description.root:
         raise errors.SignatureWrong(
-            f"`{where}`, which describes the repository, is not signed by the root key (the key in the recovery kit)",
+            f"the repository descriptor `{where}` is not signed by the root key (the key in the recovery kit)",
             where=where,
         )
     return description

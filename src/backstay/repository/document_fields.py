@@ -51,7 +51,7 @@ class Fields:
     def take(self, name: str) -> Any:
         """The value of `name`, of any type."""
         if name not in self._values:
-            raise damaged(self.where, f"it has no field `{name}`")
+            raise damaged(self.where, f"the `{name}` field is missing")
         return self._values.pop(name)
 
     def text(self, name: str, pattern: str = "", *, longest: int = 1000) -> str:
@@ -83,7 +83,7 @@ class Fields:
         """The meaning of a word. An unknown word comes from a later release: as damage, a repair would write it off."""
         word = self.text(name)
         if word not in meanings:
-            raise _newer(self.where, f"its field `{name}` has the unknown value {word[:60]!r}")
+            raise _newer(self.where, f"the `{name}` field has an unknown value: {word[:60]!r}")
         return meanings[word]
 
     def flag(self, name: str) -> bool:
@@ -143,13 +143,13 @@ class Fields:
     def finish(self) -> None:
         """In format 1, raise `RepositoryNewer` if a field was not taken."""
         if self._values and self.format == FORMAT_1:
-            raise _newer(self.where, f"the file has the unknown field `{min(self._values)[:60]}`")
+            raise _newer(self.where, f"the file contains an unknown field: `{min(self._values)[:60]}`")
 
     def _refuse(self, name: str) -> Fields:
         raise self._wrong(name)
 
     def _wrong(self, name: str) -> errors.BackstayError:
-        return damaged(self.where, f"its field `{name}` has an invalid value")
+        return damaged(self.where, f"the `{name}` field has an invalid value")
 
 
 def open_document(values: Mapping[str, Any], kind: str, where: str, repository: str = "") -> Fields:
@@ -159,10 +159,12 @@ def open_document(values: Mapping[str, Any], kind: str, where: str, repository: 
         raise damaged(where, f"it is not a {kind} document")
     fields.format = fields.number("format")
     if not FORMAT_1 <= fields.format <= NEWEST_FORMAT:
-        raise _newer(where, f"the file has format {fields.format}, this release supports formats up to {NEWEST_FORMAT}")
+        raise _newer(
+            where, f"the file uses format {fields.format}, but this version only supports formats up to {NEWEST_FORMAT}"
+        )
     features = fields.texts("features") if fields.has("features") else ()
     if unknown := [repr(feature[:60]) for feature in features if feature not in FEATURES]:
-        raise _newer(where, f"the file needs the {plural(len(unknown), 'feature')} {', '.join(unknown[:10])}")
+        raise _newer(where, f"the file requires the {plural(len(unknown), 'feature')} {', '.join(unknown[:10])}")
     if repository and fields.text("repository") != repository:
         raise errors.SignatureWrong(f"`{where}` was copied from another repository", where=where)
     return fields
@@ -174,7 +176,7 @@ def head_of(kind: str, repository: str) -> dict[str, Any]:
 
 
 def _newer(where: str, why: str) -> errors.BackstayError:
-    return errors.RepositoryNewer(f"this release of backstay cannot read `{where}`", where=where, why=why)
+    return errors.RepositoryNewer(f"this version of backstay cannot read `{where}`", where=where, why=why)
 
 
 def time_text(time: datetime) -> str:

@@ -141,7 +141,7 @@ def run_sha256(name: str) -> str:
     """The SHA-256 in the name of a run. Raises `ValueError` for another name."""
     found = _RUN.fullmatch(name)
     if not found:
-        raise ValueError(f"{name!r} is not the name of a data file of a repository")
+        raise ValueError(f"{name!r} is not a valid name for a repository data file")
     return found[3]
 
 

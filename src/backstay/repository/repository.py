@@ -44,8 +44,9 @@ type Documents = dict[str, Any]
 
 FEWEST_RECIPIENTS = 2
 _RESTORE_OR_REPAIR = (
-    "stop whatever deletes files there, and run `backstay repair REPO` on a host that makes the backups. To restore first, "
-    "run `backstay restore REPO --identity KIT --to restored.db`, with the recovery kit as KIT"
+    "stop the job or rule that is deleting files there, then run `backstay repair REPO` on a host that takes "
+    "backups. If you need to restore first, run `backstay restore REPO --identity KIT --to restored.db`, where KIT "
+    "is the recovery kit"
 )
 
 
@@ -171,11 +172,11 @@ class Repository:
             key = open_epoch(epoch, slots, self._identities, self.id)
             if key is None:
                 raise errors.KeyUnavailable(
-                    f"backstay cannot decrypt `{where}`",
+                    f"cannot decrypt `{where}`",
                     where=where,
-                    why=f"none of the given identities (private keys) can decrypt the key {epoch} of this file"
+                    why=f"none of the specified identities (private keys) can decrypt this file's encryption key {epoch}"
                     if self._identities
-                    else "no identity (private key) was given",
+                    else "no identity (private key) was specified",
                     next_step=self.passphrase_advice(),
                 )
             self._keys[epoch] = key
@@ -187,8 +188,8 @@ class Repository:
         if self._identities or all(recipient.passphrase is None for recipient in self.trust.recipients):
             return ""
         return (
-            "a passphrase opens this repository: add --passphrase, or set the variable for the command with "
-            "`export BACKSTAY_PASSPHRASE=...`; a key file is given with --identity FILE"
+            "this repository can be unlocked with a passphrase: add --passphrase or run `export "
+            "BACKSTAY_PASSPHRASE=...` first; to use a key file instead, add --identity FILE"
         )
 
     def wrap(self, key: EpochKey, recipient: TrustedRecipient) -> bytes:
@@ -202,8 +203,8 @@ class Repository:
             raise errors.RepositoryRolledBack(
                 f"`{object_names.trust(number)}` is missing",
                 where=self.store.location,
-                why=f"`{where}` refers to this file; without the file, backstay would trust revoked keys again",
-                next_step="copy the missing file from another copy of the repository, or use the other copy",
+                why=f"`{where}` refers to this file, and without it backstay would trust revoked keys again",
+                next_step="copy the missing file from another copy of the repository, or use that copy instead",
             )
 
     def look_for_trust(self, number: int) -> None:
@@ -236,7 +237,7 @@ class Repository:
             return read_all(self.store, name, limit_bytes=LARGEST_DOCUMENT)
         except errors.BlobTooLarge as problem:
             raise errors.ObjectDamaged(
-                f"`{name}` is larger than any valid file of this kind", where=self.store.location, why=problem.what
+                f"`{name}` exceeds the maximum size for this type of file", where=self.store.location, why=problem.what
             ) from problem
         except errors.BlobNotFound as problem:
             raise missing(name, self.store) from problem
@@ -297,7 +298,7 @@ def create(
         store.put(object_names.DESCRIPTION, described)
     except errors.BlobExists as problem:
         raise errors.RepositoryExists(
-            "another program is creating a repository here", where=store.location
+            "another process is creating a repository at this location", where=store.location
         ) from problem
     return open_repository(store, (), roots=(founding.root.public,))
 
@@ -308,8 +309,9 @@ def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
     offline = sum(recipient.offline and not recipient.is_service for recipient in recipients)
     if count < FEWEST_RECIPIENTS or not offline:
         raise errors.RecipientsTooFew(
-            f"a repository needs at least {FEWEST_RECIPIENTS} recipients, and one of them must be marked as offline "
-            f"(its key is kept on paper or in a safe). This one would have {count}, with {offline} marked as offline"
+            f"a repository requires at least {FEWEST_RECIPIENTS} recipients, one of which must be marked as offline "
+            f"(its key is kept on paper or in a safe). This repository would have {count}, with {offline} marked as "
+            "offline"
         )
 
 
@@ -330,18 +332,19 @@ def open_repository(
     except errors.BlobNotFound as problem:
         if any(object_names.parse_manifest_name(blob.name) for blob in store.list(object_names.MANIFESTS)):
             raise errors.ObjectMissing(
-                f"this location has backups, but `{object_names.DESCRIPTION}` was deleted",
+                f"this location contains backups, but `{object_names.DESCRIPTION}` has been deleted",
                 where=store.location,
-                why="it is the oldest file of a repository, so a lifecycle rule or a cleanup job deletes it first",
+                why="it is the oldest file in a repository, so lifecycle rules and cleanup jobs delete it first",
                 next_step=advice(_RESTORE_OR_REPAIR),
             ) from problem
         raise errors.RepositoryMissing("there is no repository at this location", where=store.location) from problem
     description = decode_description(data)
     if roots and not set(description.root) & set(roots):
         raise errors.RepositoryRolledBack(
-            "somebody replaced the repository at this location with another repository",
+            "the repository at this location has been replaced with a different one",
             where=store.location,
-            why="each repository has its own root key, and the root key found there differs from the one that this host has stored",
+            why="each repository has a unique root key, and the key at this location does not match the one stored "
+            "on this host",
         )
     documents = {object_names.DESCRIPTION: data}
     history = _read_trust(store, description, documents)
@@ -354,7 +357,7 @@ def open_repository(
 def trust_rolled_back(number: int, location: str) -> errors.BackstayError:
     """The error for the trust document `number`, which this host has read before."""
     return errors.RepositoryRolledBack(
-        f"version {number} of the repository's list of trusted hosts was deleted or replaced since this host last read it",
+        f"version {number} of the repository's list of trusted hosts has been deleted or replaced since this host last read it",
         where=location,
     )
 
@@ -366,8 +369,7 @@ def _read_trust(store: BlobStore, description: Description, documents: dict[str,
         raise errors.ChainBroken(
             f"the list of trusted hosts is incomplete: a file under `{object_names.TRUST}` is missing",
             where=store.location,
-            why="the files there must be numbered 1, 2, 3 and so on; numbers found: "
-            f"{', '.join(map(str, numbers[:20])) or 'none'}",
+            why=f"these files must be numbered consecutively from 1; found: {', '.join(map(str, numbers[:20])) or 'none'}",
             next_step=advice(_RESTORE_OR_REPAIR),
         )
     history: list[Trust] = []
@@ -393,7 +395,7 @@ def refuse_occupied(store: BlobStore) -> None:
             raise errors.RepositoryExists(
                 "the location is not empty",
                 where=store.location,
-                why=f"there are files whose names begin with `{prefix}`",
+                why=f"it contains files whose names begin with `{prefix}`",
             )
 
 

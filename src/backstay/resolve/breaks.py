@@ -83,7 +83,8 @@ def warn_of_shared_names(repository: Repository, points: Sequence[Manifest], rep
     for name, clusters in name_conflicts(repository, points).items():
         reporter.warn(
             escaped(
-                f"two clusters store their backups under the same name, {name}: {clusters}; rename one cluster in its backstay.toml"
+                f"two clusters are storing backups under the same name ({name}): {clusters}; rename one of them in "
+                "its backstay.toml"
             ),
             code=NAME_SHARED.code,
         )

@@ -82,7 +82,7 @@ def files_at(text: str, access: Access) -> Iterator[Sequence[BucketFile]]:
         )
         if not blobs:
             address = _address(folder, name)
-            raise errors.SourceNotFound(f"`{address}` does not exist", where=address, next_step="check the address")
+            raise errors.SourceNotFound(f"`{address}` does not exist", where=address, next_step="check the URL")
         yield [_file(store, folder, blob, text) for blob in blobs]
 
 
@@ -90,9 +90,9 @@ def explain_address(problem: errors.BackstayError, text: str, access: Access) ->
     """Correct the next step of `RepositoryMissing` for a source: its reader wants a snapshot, not a new repository."""
     if not is_address(text):
         return
-    problem.next_step = "check the address"
+    problem.next_step = "check the URL"
     with suppress(errors.BackstayError), files_at(text, access) as files:
-        problem.why = "" if any(file.blob.size for file in files) else "there is only an empty file"
+        problem.why = "" if any(file.blob.size for file in files) else "only an empty file was found"
         problem.next_step = _choose(files) or problem.next_step
 
 
@@ -104,11 +104,11 @@ def _one_file(text: str, access: Access) -> Iterator[BucketFile]:
             yield files[0]
             return
     if any(file.address == f"{address.rstrip('/')}/{DESCRIPTION}" for file in files):
-        what = f"`{address}` is a repository of backups"
-        step = f"write one of its backups to a file: `{suggest(OWN, 'backstay restore {} --to FILE', text)}`"
+        what = f"`{address}` is a backup repository"
+        step = f"restore one of its backups to a file with `{suggest(OWN, 'backstay restore {} --to FILE', text)}`"
     else:
-        what = f"`{address}` is a folder, not a snapshot"
-        step = _choose(files) or "check the address"
+        what = f"`{address}` is a directory, not a snapshot"
+        step = _choose(files) or "check the URL"
     raise errors.SourceUnknown(what, where=address, next_step=step)
 
 

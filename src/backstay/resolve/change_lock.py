@@ -48,7 +48,7 @@ def opened_for_change(
 
 def blocking_changes(repository: Repository, access: Access, reporter: Reporter) -> AbstractContextManager[None]:
     """Wait for the commands on this host that are changing `repository`, and make later commands wait until the block ends."""
-    waiting = "waiting for another command on this host that is changing the repository"
+    waiting = "waiting for another command on this host to finish modifying the repository"
     return _change_lock(repository, access, fcntl.LOCK_EX, lambda: reporter.note(waiting))
 
 

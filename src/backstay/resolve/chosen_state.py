@@ -78,8 +78,8 @@ def choose_state(
     catalogue = read_candidates(repository, at or LATEST, cluster)
     if accepts_damage and catalogue.damage and catalogue.is_named(at):
         reporter.warn(
-            f"the repository is damaged: {catalogue.damage[0]}; the command continues, because the backup that you named can "
-            "be verified on its own"
+            f"the repository is corrupt: {catalogue.damage[0]}; continuing because the specified backup can be "
+            "verified independently"
         )
     else:
         catalogue.require_sound()
@@ -116,11 +116,11 @@ def report_state(chosen: ChosenState, access: Access, reporter: Reporter, now: d
     """Report which state a command reads if the user has not selected one."""
     state = chosen.saved
     name = name_of(chosen.repository, access)
-    backup = f"the backup of {moment_text(state.backup_time, now)} UTC"
+    backup = f"the backup from {moment_text(state.backup_time, now)} UTC"
     if state.is_archived and state.time is not None:
         until = moment_text(state.time, now, seconds=True)
         without = fragment("--at {}", state.backup)
-        text = f"reading {name} as of {until} UTC (revision {state.revision}); `{without}` reads {backup}"
+        text = f"reading {name} as of {until} UTC (revision {state.revision}); use `{without}` for {backup}"
     else:
         text = f"reading {backup} in {name} (revision {state.revision})"
     reporter.note(escaped(text), at=state.at, revision=state.revision, time=f"{state.time:%Y-%m-%dT%H:%M:%S}Z")
@@ -139,7 +139,7 @@ def _newest(
     if problem is None:
         return state, []
     until = f"{state.time or state.since or state.point.time:%Y-%m-%d %H:%M:%S}Z"
-    opening = f"the chosen state is from {until}, and newer changes cannot be read"
+    opening = f"the selected restore point is from {until}; newer changes cannot be read"
     if isinstance(problem, errors.KeyUnavailable):
         reason = f"{opening}: {problem.why or problem.what}; to include them, add --identity with a private key"
         return state, [Omission(reason, code=problem.kind.code)]
@@ -158,5 +158,6 @@ def _warn_of_mass_deletion(repository: Repository, newest: State, access: Access
             "--at {}", newest._replace(revision=revision).address() if revision > since else f"{backup.id}@{revision}"
         )
         reporter.warn(
-            f"many keys were deleted since the last backup, and this state lacks them; `{before}` is the state before that"
+            "many keys have been deleted since the last backup and are missing from this restore point; use "
+            f"`{before}` for the data before the deletion"
         )

@@ -39,8 +39,8 @@ type _Installation = Installation | None
 
 _PROBE_SECONDS = 0.3
 _UNVERIFIED = (
-    "the server's certificate is not verified (--insecure-skip-tls-verify): anyone on the network path can read and change "
-    "everything"
+    "the server certificate is not being verified (--insecure-skip-tls-verify), so anyone on the network path can "
+    "read and modify all traffic"
 )
 
 
@@ -132,7 +132,7 @@ def _found_in_dns(connection: ConnectionSettings, domain: str) -> ConnectionSett
     """The connection with the endpoints that DNS has for `domain`. Raises `EndpointsNotInDns`."""
     needs_tls = connection.insecure_discovery is False
     endpoints = endpoints_in_dns(domain, connection.discovery_srv_name or "", needs_tls=needs_tls)
-    origin = f"DNS, by {connection.origin('discovery_srv')}"
+    origin = f"DNS, via {connection.origin('discovery_srv')}"
     return replace(connection, endpoints=endpoints, origins={**connection.origins, "endpoints": origin})
 
 
@@ -152,7 +152,7 @@ def _use_given_endpoints(connection: ConnectionSettings, root: Path) -> Reached:
     if not _has_members_on(installation, {endpoint.host for endpoint in plain.endpoints}):
         return Reached(plain, reasons)
     credentials, _ = _complete_credentials(connection, installation.credentials)
-    reasons = (*reasons, f"the certificates are those of {installation}, whose cluster this is")
+    reasons = (*reasons, f"using the certificates of {installation}, which belongs to this cluster")
     return Reached(_options(endpoints, credentials, connection), reasons, installation)
 
 
@@ -181,11 +181,11 @@ def _use_default_endpoint(
 ) -> Reached:
     endpoint = machine.default_endpoint()
     if endpoint is None:
-        raise _no_etcd(discovery, "no etcd is installed here")
+        raise _no_etcd(discovery, "etcd is not installed on this host")
     credentials, _ = _complete_credentials(connection, Credentials())
     options = _options((endpoint,), credentials, connection)
     if listens(options.endpoints[0]):
-        reason = f"etcd: {options.endpoints[0]} (etcd's usual address; a server answers there)"
+        reason = f"etcd: {options.endpoints[0]} (a server is listening at etcd's default address)"
         reasons = (*discovery.reasons[1:], reason)  # the first reason is "no etcd was found"
         return Reached(options, reasons, is_doubtful=bool(discovery.findings))
     if (reached := _use_running_process(connection, discovery, root)) is not None:
@@ -193,11 +193,11 @@ def _use_default_endpoint(
     elsewhere = addresses_with_server(options.endpoints[0].port)
     if elsewhere:
         raise errors.NoEtcdFound(
-            f"you specified no etcd, and nothing answers at etcd's default address {options.endpoints[0].address}",
-            why=f"a server on this host listens at {', '.join(elsewhere)} instead",
+            f"no etcd endpoint was specified, and the default address {options.endpoints[0].address} is not responding",
+            why=f"a server on this host is listening on {', '.join(elsewhere)} instead",
             next_step=f"if that server is your etcd, add `{fragment('--endpoints {}', elsewhere[0])}`",
         )
-    raise _no_etcd(discovery, f"no etcd is installed here, and nothing answers at {options.endpoints[0]}")
+    raise _no_etcd(discovery, f"etcd is not installed on this host, and {options.endpoints[0]} is not responding")
 
 
 def _use_running_process(connection: ConnectionSettings, discovery: Discovery, root: Path) -> Reached | None:
@@ -209,11 +209,11 @@ def _use_running_process(connection: ConnectionSettings, discovery: Discovery, r
         return None
     if len(running) > 1:
         raise errors.InstallationUnclear(
-            f"you specified no etcd, and this host runs {len(running)} that were started manually",
-            why="; ".join(f"process {etcd.process} listens at {etcd.endpoint}" for etcd in running),
+            f"no etcd endpoint was specified, and {len(running)} manually started etcd processes are running on this host",
+            why="; ".join(f"process {etcd.process} is listening on {etcd.endpoint}" for etcd in running),
             next_step=f"choose one, for example with `{fragment('--endpoints {}', running[0].endpoint)}`",
         )
-    reason = f"etcd: {running[0].endpoint} (process {running[0].process}, which was started manually)"
+    reason = f"etcd: {running[0].endpoint} (manually started process {running[0].process})"
     reached = _use_installation(connection, running[0], discovery)
     return replace(reached, reasons=(reason,), is_doubtful=True)
 
@@ -222,7 +222,7 @@ def _no_etcd(discovery: Discovery, usual_reason: str) -> errors.BackstayError:
     passed_over = "; ".join(str(finding) for finding in discovery.findings)
     why, step = _without_etcd(discovery)
     return errors.NoEtcdFound(
-        "you specified no etcd, and this host has none",
+        "no etcd endpoint was specified, and etcd was not found on this host",
         why=passed_over or why or usual_reason,
         next_step="" if passed_over else step,
         details=f"looked for etcd in {', '.join(discovery.looked_at)}",
@@ -240,16 +240,17 @@ def _without_etcd(discovery: Discovery) -> tuple[str, str]:
     if server.has_etcd:
         log = suggest(READ_ONLY, "journalctl -u {}", server.unit)
         return (
-            f"{server.program} is configured for etcd, but has not started with this configuration yet",
-            f"run `{restart}`; if it fails, `{log}` shows why",
+            f"{server.program} is configured to use etcd but has not yet been started with that configuration",
+            f"run `{restart}`; if that fails, check `{log}` for the cause",
         )
-    why = f"this {server.program} server keeps Kubernetes' objects in {server.datastore}"
+    why = f"this {server.program} server stores Kubernetes objects in {server.datastore}"
     if server.database is None:
-        return why, "make the backups on the hosts of that database"
+        return why, "take backups on the hosts that run that database"
     return (
-        f"{why} ({server.database}), and backstay saves only etcd",
-        f"add the line `cluster-init: true` to {server.configuration} and run `{restart}`: k3s then moves the objects "
-        f"into etcd, which cannot be undone. To stay with SQLite, stop k3s and copy `db` and `token` from {server.directory}",
+        f"{why} ({server.database}), and backstay only backs up etcd",
+        f"add `cluster-init: true` to {server.configuration} and run `{restart}`; k3s then migrates the objects to "
+        "etcd, which cannot be undone. To keep using SQLite, stop k3s and copy `db` and `token` from "
+        f"{server.directory}",
     )
 
 

@@ -135,7 +135,7 @@ def _refuse_empty(found: Mapping[str, _Found]) -> None:
     """Refuse an empty --endpoints. Without this error, a script with an unset variable would use the etcd of this host."""
     given = found.get("endpoints")
     if given is not None and given.rank == 0 and not given.text.strip(" ,"):
-        step = "write the address of an etcd member, or leave the option out to use the etcd of this host"
+        step = "specify the address of an etcd member, or omit the option to use the etcd on this host"
         raise errors.Usage(f"{given.origin} is empty", where=given.origin, next_step=step)
 
 
@@ -150,13 +150,15 @@ def _without_effect(said: dict[str, _Found]) -> list[str]:
         return []
     counts, ignored = (endpoints, domain) if endpoints.rank < domain.rank else (domain, endpoints)
     del said["discovery_srv" if ignored is domain else "endpoints"]
-    return [f"{ignored.origin} is ignored, because {counts.origin} is given"]
+    return [f"{ignored.origin} is ignored because {counts.origin} is set"]
 
 
 def _unknown_variables(environment: Mapping[str, str]) -> list[str]:
     known = {f"ETCDCTL_{name.upper()}" for name in (*_NAMES, *_OTHER_VARIABLES)}
     unknown = sorted(name for name in environment if name.startswith("ETCDCTL_") and name not in known)
-    return [f"{name} is ignored: etcdctl has no such variable in its v3 API" for name in unknown]
+    return [
+        f"{name} is ignored because etcdctl does not use this environment variable with the v3 API" for name in unknown
+    ]
 
 
 def _text(found: _Found | None) -> str | None:
@@ -188,9 +190,7 @@ def _truth(found: _Found | None) -> bool | None:
         return True
     if found.text in FALSE_WORDS:
         return False
-    raise errors.Usage(
-        f"{found.text!r} is neither true nor false", where=found.origin, next_step="write `true` or `false`"
-    )
+    raise errors.Usage(f"{found.text!r} is not a valid boolean", where=found.origin, next_step="use `true` or `false`")
 
 
 def _seconds(found: _Found | None) -> float | None:
@@ -200,7 +200,7 @@ def _seconds(found: _Found | None) -> float | None:
         return duration_seconds(found.text)
     except ValueError as error:
         raise errors.Usage(
-            str(error), where=found.origin, next_step="write a duration such as 5s, 1m30s or 500ms"
+            str(error), where=found.origin, next_step="specify a duration such as 5s, 1m30s or 500ms"
         ) from None
 
 
@@ -209,8 +209,8 @@ def password_required(connection: ConnectionSettings) -> ConnectionSettings:
     if not connection.needs_password:
         return connection
     raise errors.Usage(
-        f"user {connection.user!r} was given without a password",
+        f"user {connection.user!r} was specified without a password",
         where=connection.origin("user"),
-        why="backstay cannot ask for the password here",
-        next_step="set BACKSTAY_PASSWORD or ETCDCTL_PASSWORD, or give --password (in Python: `password=`)",
+        why="backstay cannot prompt for a password here",
+        next_step="set BACKSTAY_PASSWORD or ETCDCTL_PASSWORD, or pass --password (`password=` in Python)",
     )

@@ -116,9 +116,12 @@ class CopyChoice:
         """Why a copy that was not read may have a newer state than the best one."""
         failed = ((copy.name, copy.problem) for copy in self.copies[1:] if copy.problem is not None)
         found = [Omission(_unreadable(name, problem), is_known=False) for name, problem in failed]
-        found += [Omission(f"{copy.name} has a newer state, which needs its key") for copy in self.locked_ahead]
+        found += [
+            Omission(f"{copy.name} has a newer restore point that requires its private key")
+            for copy in self.locked_ahead
+        ]
         if self.has_newer_file:
-            found.append(Omission("a folder of plain files has a newer backup"))
+            found.append(Omission("a directory of plain files contains a newer backup"))
         return tuple(found)
 
     def warnings(self, now: datetime) -> Iterator[str]:
@@ -129,7 +132,11 @@ class CopyChoice:
         for copy in self.locked_ahead:
             assert copy.locked_until is not None
             until = moment_text(copy.locked_until, now)
-            yield advice("{} has a newer state, of {} UTC; to read it, add --identity with its key", copy.name, until)
+            yield advice(
+                "{} has a newer restore point, from {} UTC; to read it, add --identity with its private key",
+                copy.name,
+                until,
+            )
 
 
 def rank(copies: Sequence[SavedCopy], *, accepts_older: bool = False) -> CopyChoice:
@@ -181,7 +188,7 @@ def choose_copy(
     choice = rank(list(_copies(answers, cluster)), accepts_older=accepts_older)
     for warning in choice.warnings(SystemClock().now()):
         reporter.warn(warning)
-    tell_detail(f"of {', '.join(jobs)}, the best state is in {choice.best.name}")
+    tell_detail(f"checked {', '.join(jobs)}; the best restore point is in {choice.best.name}")
     if plain and _warn_of_newer_files(plain, access.of(default.configuration), configured.name, choice.best, reporter):
         return replace(choice, has_newer_file=True)
     return choice
@@ -200,12 +207,14 @@ def _warn_of_newer_files(
             reporter.warn(_unreadable(name, answer))
         elif answer is not None:
             saved = moment_text(answer.saved, SystemClock().now())
-            reporter.warn(advice("{} has a newer backup, of {} UTC; to read it, name {}", name, saved, answer.address))
+            reporter.warn(
+                advice("{} has a newer backup, from {} UTC; to read it, specify {}", name, saved, answer.address)
+            )
     return any(isinstance(answer, NewerFile) for answer in answers.values())
 
 
 def _unreadable(name: str, problem: errors.BackstayError) -> str:
-    return f"{name} may have a newer state, but cannot be read: {problem.what}"
+    return f"{name} may have a newer restore point but cannot be read: {problem.what}"
 
 
 def _copies(answers: Mapping[str, SavedCopy | errors.BackstayError], cluster: str) -> Iterator[SavedCopy]:

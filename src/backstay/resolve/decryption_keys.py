@@ -11,7 +11,7 @@ lazy from backstay.kube.encryption.decryption import JoinedDecryption
 lazy from backstay.kube.encryption.talos import as_encryption_configuration
 lazy from backstay.runtime.small_files import read_small
 
-_CHECK_PATH = "check the path after --encryption-config or --kms-keys"
+_CHECK_PATH = "check the path passed to --encryption-config or --kms-keys"
 
 
 def decryption_of(
@@ -25,8 +25,9 @@ def decryption_of(
     if not files:
         if kms_keys is not None or kms_socket:
             raise errors.Usage(
-                "--kms-keys and --kms-socket work only together with --encryption-config",
-                next_step="add --encryption-config FILE, with the file that kube-apiserver has as --encryption-provider-config",
+                "--kms-keys and --kms-socket require --encryption-config",
+                next_step="add --encryption-config FILE, specifying the file that kube-apiserver uses for "
+                "--encryption-provider-config",
             )
         return None
     local = read_local_keys(read_text(kms_keys), str(kms_keys)) if kms_keys is not None else None

@@ -53,9 +53,10 @@ def require_default(repositories: list[Named], cluster: str) -> Named:
     if found := repositories[0] if len(repositories) == 1 else default_repository(repositories, cluster):
         return found
     raise errors.Usage(
-        "you must specify the repository, because the clusters do not all use the first one",
+        "you must specify a repository because not all clusters use the first one",
         where=str(repositories[0].file),
-        next_step=f"add --cluster, or one of these names: {', '.join(named.entry.name for named in repositories)}",
+        next_step="add --cluster, or specify one of these repositories: "
+        f"{', '.join(named.entry.name for named in repositories)}",
     )
 
 
@@ -69,10 +70,10 @@ def name_as_source(named: Named) -> str:
         and path.resolve() != Path(named.entry.location).resolve()
     ):
         raise errors.Usage(
-            f"you must specify the source, because `{name}` is a repository, and also exists in the current directory",
+            f"you must specify the source because `{name}` is both a repository name and a path in the current directory",
             where=str(path.absolute()),
-            next_step="for the newest backup in the repository, write `latest` as the source; or run the command in another "
-            "directory",
+            next_step="specify `latest` as the source to use the latest backup in the repository, or run the command "
+            "in another directory",
         )
     return name
 
@@ -125,15 +126,15 @@ def _holder_of(backup: str, repositories: list[Named], access: Access) -> Named 
         return next(iter(by_lineage.values()))
     if by_lineage:
         several = ", ".join(f"{lineage} in {named.entry.name}" for lineage, named in by_lineage.items())
-        raise errors.PointNotFound(f"`{backup}` matches several backups", why=several, next_step="write the whole id")
+        raise errors.PointNotFound(f"`{backup}` matches several backups", why=several, next_step="specify the full ID")
     if backup.isdecimal():
         return None
     raise errors.PointNotFound(
-        f"no backup with the id `{backup}` was found",
+        f"no backup with the ID `{backup}` was found",
         where=", ".join(named.entry.name for named in repositories),
         why="; ".join(unread),
         next_step=advice(
-            "choose a backup from `backstay list {}`, or from the list of another repository",
+            "choose a backup from `backstay list {}` or from another repository",
             repositories[0].entry.name,
         ),
     )

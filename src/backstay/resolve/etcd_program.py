@@ -18,12 +18,12 @@ def etcd_for_drills(named: Path | None, environment: Mapping[str, str]) -> EtcdP
 def unused_images(environment: Mapping[str, str]) -> list[str]:
     """For a drill that has found no etcd: a note about each image called etcd, and how to use it."""
     return [
-        f"the etcd in the image {name} was not used: the image may come from an untrusted pod, or its etcd does not run here. "
-        "If you "
+        f"the etcd binary in the image {name} was not used, because the image may come from an untrusted pod or the "
+        "binary does not run on this host. If you "
         + (
-            f"trust it, add `{fragment('--etcd {}', path)}`"
+            f"trust the image, add `{fragment('--etcd {}', path)}`"
             if path
-            else "trust it, copy etcd out of it, and add --etcd FILE"
+            else "trust the image, copy the binary out of it and add --etcd FILE"
         )
         for name, path in etcd_images(LocalHost(host_root(environment))).items()
     ]

@@ -49,9 +49,9 @@ def chosen_point(point: str, at: str) -> str:
     """The backup that `SOURCE@BACKUP` or --at names; empty if neither names one. Raises `Usage` if both do."""
     if point and at:
         raise errors.Usage(
-            f"you named two backups: `{point}` after the @, and `{at}` with --at",
+            f"two backups were specified: `{point}` after the @ and `{at}` with --at",
             where="--at",
-            next_step="remove one of the two",
+            next_step="remove one of them",
         )
     return point or at
 
@@ -76,8 +76,10 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
     finally:
         progress.finish()
     file, own, passed_over, _ = choose(found, folder, wanted, cluster)
-    when = f"{moment_text(file.time, now)} UTC" if file.is_dated else f"revision {file.revision}; no date in its name"
-    which = "the newest good snapshot" + (f" for `{at}`" if wanted.span is not None else "")
+    when = (
+        f"{moment_text(file.time, now)} UTC" if file.is_dated else f"revision {file.revision}; no date in the file name"
+    )
+    which = "the latest valid snapshot" + (f" for `{at}`" if wanted.span is not None else "")
     unread = sum(other.outcome is Outcome.UNREAD for other in found.files)
     reporter.note(
         f"reading {file.path} ({when})"
@@ -88,10 +90,12 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
     for other in passed_over:
         tell_detail(f"{other.path} is {other.outcome.value}: {other.why}")
     if passed_over:
-        skipped = counted(len(passed_over), "newer, bad file")
+        skipped = counted(len(passed_over), "newer invalid file")
         reporter.warn(advice("skipped {} (see `backstay verify {}`)", skipped, folder), file=str(passed_over[0].path))
     if wanted.end is not None and wanted.end <= file.changed <= file.time + CLOCK_SKEW:
-        reporter.warn(f"{file.path} was last changed after `{at}`: the time in its name may be of another time zone")
+        reporter.warn(
+            f"{file.path} was last modified after `{at}`; the timestamp in its name may be in a different time zone"
+        )
     if file.outcome is Outcome.USABLE:
         reporter.warn(f"{file.path}: {file.why}")
     for sentence in (*(() if cluster else foreign_files(found.clusters)), *doubts(found, own)):
@@ -108,5 +112,5 @@ def older_files(folder: str, unpacking: Unpacking, reporter: Reporter, *, cluste
     """The good files before the one of `chosen_snapshot`, the newest first. Verifies all files, and raises the same errors."""
     found = survey([Path(folder)], replace(unpacking, progress=reporter.watch()), SystemClock().now())
     if unreadable := [file for file in found.files if file.outcome is Outcome.UNREADABLE]:
-        reporter.warn(f"{counted(len(unreadable), 'file')} could not be searched, such as {unreadable[-1].path}")
+        reporter.warn(f"{counted(len(unreadable), 'file')} could not be searched, including {unreadable[-1].path}")
     return list(choose(found, folder, cluster_name=cluster).older)

@@ -37,10 +37,11 @@ def _warning(repository: Repository) -> str:
         return ""
     if note.time is None:
         return (
-            f"`{location}` may not contain the newest backups, because it has a note that the repository was moved; the new "
-            "location is not shown, because the note is corrupt or was not signed by a trusted host"
+            f"`{location}` may not contain the latest backups, because it contains a notice that the repository has "
+            "moved; the new location is not shown because the notice is corrupt or was not signed by a trusted host"
         )
     return escaped(
-        f"`{location}` may not contain the newest backups, because {note.host} moved the repository to `{note.location}` on "
-        f"{note.time:%Y-%m-%d %H:%M} UTC; check that this location belongs to you, and then use it instead"
+        f"`{location}` may not contain the latest backups, because {note.host} moved the repository to "
+        f"`{note.location}` on {note.time:%Y-%m-%d %H:%M} UTC; check that the new location belongs to you, then use "
+        "it instead"
     )

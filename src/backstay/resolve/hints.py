@@ -51,27 +51,27 @@ def explain_location(problem: errors.BackstayError, location: str, *, may_be_new
         return
     where = parse_location(location)
     if not may_be_new and where.scheme == "file" and _is_vacant(Path(where.path)):
-        problem.next_step = f"mount the disk or share that has `{where.path}`, or correct the location"
+        problem.next_step = f"mount the disk or network share that contains `{where.path}`, or correct the location"
     elif not may_be_new and isinstance(problem, errors.RepositoryMissing):
         problem.next_step = "check the location" + (
-            "; if it is on a disk or share, mount that" if where.scheme == "file" else ""
+            "; if it is on a separate disk or network share, mount it first" if where.scheme == "file" else ""
         )
     if where.scheme == "file" and (point := unmounted(where.path)):
         problem.why, problem.next_step = not_mounted(point)
     elif meant := _nearby_repository(location):
-        problem.next_step = f"name `{meant}` if you mean that repository; otherwise {problem.next_step}"
+        problem.next_step = f"specify `{meant}` if you meant that repository; otherwise {problem.next_step}"
     elif (
         isinstance(problem, errors.RepositoryMissing)
         and where.scheme == "file"
         and not may_be_new
         and _has_toml(where.path)
     ):
-        problem.next_step = f"for a directory of configurations, write `{fragment('--config {}', where.path)}`"
+        problem.next_step = f"for a directory of configuration files, use `{fragment('--config {}', where.path)}`"
     elif isinstance(problem, errors.RepositoryMissing) and where.scheme == "file" and is_folder(where.path):
-        problem.why = "the directory has snapshot files, but no repository"
+        problem.why = "the directory contains snapshot files but is not a repository"
         problem.next_step = (
-            f"`{suggest(OWN, 'backstay list {}', where.path)}` shows and verifies them, and "
-            "`backstay import` copies them into a repository"
+            f"run `{suggest(OWN, 'backstay list {}', where.path)}` to list and verify them, or `backstay import` to "
+            "copy them into a repository"
         )
 
 
@@ -90,40 +90,42 @@ def name_repositories_in_bucket(problem: errors.BackstayError, location: str, cr
                 store.stat(f"{folder}/{DESCRIPTION}")
                 found.append(f"`{start.rstrip('/')}/{folder}{mark}{parameters}`")
     if found:
-        problem.next_step = f"name one of the repositories below it: {', '.join(found)}"
+        problem.next_step = f"specify one of the repositories under this location: {', '.join(found)}"
 
 
 def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None:
     """Complete the error `KeyUnavailable`."""
     configured, mistake = tried.configured, ""
     if tried.has_passphrase and not tried.has_asked:
-        mistake = "a passphrase was given, but only key files open this repository"
+        mistake = "a passphrase was provided, but this repository can only be unlocked with a key file"
     elif tried.has_passphrase and not tried.has_read and not tried.asks_services:
-        mistake = "the passphrase is wrong"
-        problem.next_step = "type the passphrase again; the recovery kit opens the repository too: --identity KIT"
-    elif not tried.has_read and not tried.has_asked and given_identities(tried.identity_files, tried.environment):
-        mistake = "an SSH key was given, which can decrypt single files, but no repository"
-        problem.next_step = "give a secret key of age with --identity FILE, such as the recovery kit"
-    elif tried.has_read and not tried.has_asked:
-        problem.what = f"wrong key: {_names_of_keys(tried)} does not open this backup"
-        mistake = (
-            "the key is the wrong one: it was replaced, belongs to another repository, or has no access to this backup"
+        mistake = "the passphrase is incorrect"
+        problem.next_step = (
+            "enter the passphrase again, or unlock the repository with the recovery kit by adding --identity KIT"
         )
+    elif not tried.has_read and not tried.has_asked and given_identities(tried.identity_files, tried.environment):
+        mistake = "an SSH key was specified, but SSH keys can only decrypt standalone files, not repositories"
+        problem.next_step = "specify an age private key, such as the recovery kit, with --identity FILE"
+    elif tried.has_read and not tried.has_asked:
+        problem.what = f"wrong key: {_names_of_keys(tried)} cannot decrypt this backup"
+        mistake = "the key has been replaced, belongs to another repository, or does not have access to this backup"
     elif not tried.is_given and "SUDO_USER" in tried.environment:
-        problem.next_step += "; sudo passes on variables such as BACKSTAY_IDENTITY only with --preserve-env=NAME"
+        problem.next_step += (
+            "; sudo drops environment variables such as BACKSTAY_IDENTITY unless you use --preserve-env=NAME"
+        )
     problem.why = "; ".join(filter(None, (mistake, problem.why)))
     if configured is not None and not os.path.exists(configured):
         problem.next_step = (
-            f"give {configured.name} or the recovery kit of this repository with --identity FILE. With `--identity -`, you can "
-            "paste it or pipe it in, so that it is never stored on this host"
+            f"specify {configured.name} or this repository's recovery kit with --identity FILE. To avoid storing the "
+            "key on this host, use `--identity -` and paste it or pipe it in"
         )
     elif configured is not None and tried.is_given:
-        problem.next_step = f"leave out the identity: then `{configured}` is used, which backstay.toml names"
+        problem.next_step = f"omit the identity to use `{configured}`, which is configured in backstay.toml"
 
 
 def _names_of_keys(tried: TriedKeys) -> str:
     names = [name for name, _ in given_identities(tried.identity_files, tried.environment)] or [str(tried.configured)]
-    return "the given key" if names[-1] in STANDARD_INPUT else names[-1]
+    return "the specified key" if names[-1] in STANDARD_INPUT else names[-1]
 
 
 def explain_signing_key(
@@ -132,15 +134,13 @@ def explain_signing_key(
     """Each user has a state directory. So the host may have a key, but of the user who called sudo, or of root."""
     if os.geteuid() != 0:
         if os.path.isdir(system_state):
-            problem.next_step = (
-                f"if root makes the backups of this host, run the command with sudo; {problem.next_step}"
-            )
+            problem.next_step = f"if backups on this host run as root, run the command with sudo; {problem.next_step}"
         return
     with suppress(KeyError, OSError):
         state = Path(pwd.getpwnam(environment["SUDO_USER"]).pw_dir) / _STATE_BELOW_HOME
         if file_status.is_file(StateDirectory(state).signing_key(repository)):
             option = fragment("--state-dir {}", state)
-            problem.next_step = f"add `{option}`: the user who called sudo has the key of this host"
+            problem.next_step = f"add `{option}`, because this host's signing key belongs to the user who ran sudo"
 
 
 def _nearby_repository(location: str) -> str:

@@ -109,22 +109,22 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
             lines = [line.strip() for line in read_small(path).decode("utf-8-sig").splitlines()]
         except (OSError, UnicodeDecodeError) as problem:
             raise errors.RecipientInvalid(
-                "cannot read the file that lists the recipients",
+                "cannot read the recipients file",
                 where=text,
                 why=str(problem),
-                next_step="specify a UTF-8 text file that this user can read, with one public key on each line",
+                next_step="specify a readable UTF-8 text file with one public key per line",
             ) from problem
         inside = [line for line in lines if is_for_age(line)]
         if not inside and any(line.startswith("-----BEGIN PGP PUBLIC") for line in lines):
             raise errors.RecipientInvalid(
-                "backstay takes gpg keys only from the keyring of gpg, not from a file",
+                "gpg keys must be in the gpg keyring and cannot be read from a file",
                 where=text,
-                next_step=f"run `{suggest(ROUTINE, 'gpg --import {}', path)}`, "
-                "and give the mail address of the key instead of the file",
+                next_step=f"run `{suggest(ROUTINE, 'gpg --import {}', path)}`, then specify the key's email address "
+                "instead of the file",
             )
         if not inside:
             why = "no line begins with age1, ssh-ed25519 or ssh-rsa"
-            raise errors.RecipientInvalid("the file has no public key to encrypt to", where=text, why=why)
+            raise errors.RecipientInvalid("the file does not contain a public key", where=text, why=why)
         found += inside
     return found
 
@@ -145,31 +145,34 @@ def read_identity(
     """The text of the key file `path`, the value of `option`. Raises an error of `kind`, and `Usage` for an empty name."""
     if path == Path():
         raise errors.Usage(
-            f"{option} names no file",
-            next_step="write the path of the key file; if a variable should contain the path, check that the variable is set",
+            f"{option} was given an empty file name",
+            next_step="specify the path to the key file; if the path comes from a shell variable, check that the "
+            "variable is set",
         )
     if _SECRET in str(path).upper():
         raise kind(
-            f"{option} needs the name of a file, but its value is the key itself",
+            f"{option} expects a file name but was given the key itself",
             where=option,
-            why="other users of this host can read command lines, and the shell keeps them in its history",
-            next_step=f"write `{option} -`, and paste the key when asked. Instead of --identity, you can also put the key "
-            f"into the variable {_VARIABLE}",
+            why="command lines are visible to other users on this host and are saved in the shell history",
+            next_step=f"use `{option} -` and paste the key when prompted. As an alternative to --identity, you can "
+            f"put the key in the {_VARIABLE} environment variable",
         )
     try:
         content = read_key_file(str(path))
     except OSError as problem:
         why = problem.strerror or str(problem)
-        step = "correct the path, or the permissions of the file"
+        step = "correct the path or the file permissions"
         if path.is_relative_to("/dev/fd") or path.is_relative_to("/proc/self/fd"):
-            step = f"sudo closes the pipe of `<(...)`: send the key to standard input instead, and write `{option} -`"
+            step = (
+                f"sudo closes the pipe created by `<(...)`; pass the key on standard input instead and use `{option} -`"
+            )
         raise kind(
             "cannot read the key file",
             where=str(path),
             why=why,
             next_step=step,
         ) from problem
-    step = f"{SAVE_AS_UTF_8}, or check that it is the right file"
+    step = f"{SAVE_AS_UTF_8}, or check that you specified the correct file"
     if b"\0" in content[:2]:  # UTF-16 without a byte-order mark can be valid UTF-8
         raise kind("the key file is not UTF-8 text", where=str(path), next_step=step)
     try:

@@ -135,9 +135,9 @@ def _with_directory(found: _Found, data_dir: Path) -> list[ManualEtcd]:
     fitting = [one for one in found.singles if one.data_directory == data_dir.resolve()]
     if found.known and not fitting and not found.has_installation and os.geteuid() != 0:
         raise errors.InstallationUnclear(
-            f"`{data_dir}` is not the data directory of a single etcd that was started by hand",
-            why=f"the known directories: {', '.join(dict.fromkeys(str(one.data_directory) for one in found.known))}",
-            next_step="correct --data-dir, or leave it out",
+            f"`{data_dir}` is not the data directory of a manually started single-member etcd",
+            why=f"known data directories: {', '.join(dict.fromkeys(str(one.data_directory) for one in found.known))}",
+            next_step="correct or omit --data-dir",
         )
     return fitting
 
@@ -222,13 +222,14 @@ def refuse_member_of_several(host: Host, source: str) -> None:
         etcd.flags["initial-cluster"],
     )
     raise errors.LayoutUnsupported(
-        "recover does not support a manually started member of a cluster with several members",
+        "recover does not support manually started members of a multi-member cluster",
         where=str(etcd.data_dir),
-        why=f"process {etcd.process} is the member {etcd.name}, one of {etcd.member_count}, and no unit or manifest starts it",
+        why=f"process {etcd.process} is member {etcd.name} of a {etcd.member_count}-member cluster and is not managed "
+        "by a systemd unit or manifest",
         next_step=advice(
-            "to restore the whole cluster, run `{}`, which creates one new data directory for each member. Then stop all members, "
-            "and start each one with its new directory as --data-dir. If the other members are healthy, remove this member and add "
-            "it again instead",
+            "to restore the whole cluster, run `{}`, which creates a new data directory for each member. Then stop "
+            "all members and start each one with --data-dir set to its new directory. If the other members are "
+            "healthy, remove this member and add it again instead",
             restore,
         ),
     )
@@ -250,10 +251,10 @@ def refuse_unknown_start(host: Host, access: Access) -> None:
         return
     if not _has_installation(discover(host.root), host):
         raise errors.NoEtcdFound(
-            f"it is unknown how the etcd at {clusters[0].endpoints[0]} is started, and where its data is",
-            why="this user runs no such single member, and no backup has saved its command line",
-            next_step="start it as usual, even with an empty directory; rename a damaged one first. Then run the same command "
-            "again. If it belongs to another user, run the command as that user",
+            f"cannot determine how the etcd at {clusters[0].endpoints[0]} is started or where its data is stored",
+            why="the current user is not running a matching single-member etcd, and no backup has recorded its command line",
+            next_step="start etcd as usual, even if its data directory is empty (rename a corrupt directory first), "
+            "then run the same command again. If etcd runs as another user, run the command as that user",
         )
 
 
@@ -281,10 +282,10 @@ def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEt
         return own
     other = fitting[0]
     raise errors.InstallationUnclear(
-        f"`{file}` has never backed up the etcd with the directory `{other.data_directory}`",
-        why=f"that etcd has the same address, but belongs to {', '.join(sorted(other.configurations))}",
-        next_step=f"if you mean it, add {fragment('--data-dir {}', other.data_directory)}. Otherwise start yours as usual, even "
-        "with an empty directory, and run the same command again",
+        f"the etcd with the data directory `{other.data_directory}` has never been backed up using `{file}`",
+        why=f"that etcd has the same address but belongs to {', '.join(sorted(other.configurations))}",
+        next_step=f"to use that etcd, add {fragment('--data-dir {}', other.data_directory)}. Otherwise, start your "
+        "etcd as usual, even if its data directory is empty, and run the same command again",
     )
 
 
@@ -379,20 +380,21 @@ def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
 def _two_etcds(last: LastBackedUp, installed: Installation) -> errors.BackstayError:
     choices = (fragment("--data-dir {}", directory) for directory in (installed.data_dir, last.directory) if directory)
     return errors.InstallationUnclear(
-        f"the etcd that was last backed up at {last.endpoints[0]} is not the installed one",
-        why=f"it was started by hand, with its data in {last.directory or 'an unknown directory'}; the {installed} has its "
-        f"data in {installed.data_dir}",
+        f"the etcd that was last backed up at {last.endpoints[0]} is not the etcd installed on this host",
+        why=f"it was started manually with its data in {last.directory or 'an unknown directory'}, whereas the "
+        f"{installed} stores its data in {installed.data_dir}",
         next_step="choose one: " + " or ".join(choices),
     )
 
 
 def _start_unknown(last: LastBackedUp, others: Sequence[Path]) -> errors.BackstayError:
-    place = f"has its data in {last.directory}" if last.directory else "has its data in an unknown directory"
+    place = f"stores its data in {last.directory}" if last.directory else "stores its data in an unknown directory"
     return errors.InstallationUnclear(
-        f"the etcd that was last backed up {place}, and it is unknown how it is started",
-        why=f"the backup was not allowed to read its settings. The known directories may be older: {', '.join(map(str, others))}",
-        next_step="start it as usual. If it fails, rename its directory, and start it with an empty one. Then run the same "
-        f"command again. To use another directory, add {fragment('--data-dir {}', others[0])}",
+        f"the etcd that was last backed up {place}, and backstay cannot determine how it is started",
+        why="the backup did not have permission to read the etcd settings. The known data directories may be older: "
+        f"{', '.join(map(str, others))}",
+        next_step="start etcd as usual; if that fails, rename its data directory and start it with an empty one. "
+        f"Then run the same command again. To use a different directory, add {fragment('--data-dir {}', others[0])}",
     )
 
 
@@ -408,8 +410,8 @@ def _only_one(fitting: Sequence[ManualEtcd], file: str) -> ManualEtcd:
         return chosen
     choices = {one.data_directory: one.etcd.endpoint for one in (chosen, *others)}
     raise errors.InstallationUnclear(
-        f"this host has {len(choices)} etcds that were started by hand",
-        why="; ".join(f"{url} keeps its data in {directory}" for directory, url in choices.items()),
+        f"this host has {len(choices)} manually started etcd instances",
+        why="; ".join(f"{url} stores its data in {directory}" for directory, url in choices.items()),
         next_step="choose one: " + " or ".join(fragment("--data-dir {}", directory) for directory in choices),
     )
 
@@ -444,6 +446,6 @@ def _leads_here(name: str, host: Host) -> bool:
     try:
         addresses = {str(address[0]) for *_, address in socket.getaddrinfo(name, None)}
     except (OSError, ValueError) as problem:
-        _log.info("%s does not resolve: %s", name, problem)
+        _log.info("cannot resolve %s: %s", name, problem)
         return False
     return any(is_loopback(address) or address in host.addresses() for address in addresses)

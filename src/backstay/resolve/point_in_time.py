@@ -69,9 +69,9 @@ def opened_objects(
             revision = dated_revision(objects, dated, now)
             if revision is None:
                 raise problem or errors.PointNotFound(
-                    f"backstay cannot find out which revision `{source}` had at the time `{at}`",
+                    f"cannot determine the revision of `{source}` at `{at}`",
                     where=source,
-                    next_step="specify a later time, or none. The `kube` commands also take --revision",
+                    next_step="specify a later time or omit it. The `kube` commands also accept --revision",
                 )
             objects = objects.at(revision)
         yield objects
@@ -186,14 +186,15 @@ def period_of_opened(objects: Objects, now: datetime) -> str:
     source = _undecrypted(objects)
     if not isinstance(source, RepositorySource):
         return ""
-    backup = f"the backup of {moment_text(source.point.manifest.time, now)} UTC"
+    backup = f"the backup from {moment_text(source.point.manifest.time, now)} UTC"
     if objects.revision == source.point.facts.revision:
-        return f"read only {backup}"
+        return f"searched only {backup}"
     state = source.state
     if state.is_archived and state.time is not None and objects.revision == state.revision:
         without = fragment("--at {}", state.backup)
-        return f"read only the state of {moment_text(state.time, now, seconds=True)} UTC; `{without}` reads {backup}"
-    return f"read only revision {objects.revision}, {'after' if objects.revision > source.point.facts.revision else 'in'} {backup}"
+        return f"searched only the data as of {moment_text(state.time, now, seconds=True)} UTC; use `{without}` for {backup}"
+    relation = "after" if objects.revision > source.point.facts.revision else "in"
+    return f"searched only revision {objects.revision}, {relation} {backup}"
 
 
 def _undecrypted(objects: Objects) -> Source:

@@ -34,7 +34,7 @@ from backstay.sources.source import Source
 from backstay.text.values import Revision
 
 COMPACTED = "etcd has compacted its history"
-_OTHER_CLUSTER = "the running etcd belongs to another cluster, or was restored"
+_OTHER_CLUSTER = "the running etcd belongs to a different cluster or has been restored"
 _log = logging.getLogger(__name__)
 
 
@@ -121,8 +121,8 @@ class RecentHistory(Closing):
             self.why_missing = _OTHER_CLUSTER
         except errors.BackstayError as problem:
             self.why_missing = (
-                f"etcd cannot be read: {problem.what}. It keeps deleted objects for about five minutes, so run this "
-                "command at once as root on a control-plane node, or add --endpoints"
+                f"etcd cannot be read: {problem.what}. etcd keeps deleted objects for only about five minutes, so run "
+                "this command immediately as root on a control-plane node, or add --endpoints"
             )
         return None
 

@@ -256,8 +256,8 @@ class Access:
             return configuration.scratch_dir
         usual = scratch_place(self.environment)
         warn(
-            f"cannot write to `{configuration.scratch_dir}` (`scratch_dir` in backstay.toml), so `{usual}` is used; "
-            "create or mount that directory, and deploy again"
+            f"cannot write to `{configuration.scratch_dir}` (`scratch_dir` in backstay.toml), using `{usual}` "
+            "instead; create or mount the directory and redeploy"
         )
         return usual
 
@@ -362,8 +362,7 @@ def opened_repository(
         services = access.services(location)
         for file in readable_by_others(access.identity_files):
             reporter.warn(
-                f"the file mode lets every user of this host read the secret key in `{file}`; "
-                "to prevent that, give the file the mode 0600"
+                f"the private key in `{file}` is readable by all users on this host; set the file permissions to 0600"
             )
         if accepts_remains and (remains := _remains(store, access)) is not None:
             for doubt in remains.unchecked:
@@ -537,11 +536,12 @@ def _require_known_to_kit(access: Access, repository: Repository) -> None:
     kits = access.kits()
     if any(kit.is_replacement for kit in kits) and not any(repository.is_signed_by(kit.root.public) for kit in kits):
         raise errors.RepositoryRolledBack(
-            "this repository does not know the given recovery kit",
+            "this repository does not recognise the specified recovery kit",
             where=repository.store.location,
-            why="either it is another repository, or it has missed the replacement of the kit, or somebody has put its old "
-            "list of trusted hosts back, and may have forged backups",
-            next_step="use another copy. If this one was away when the kit was replaced, repeat that command",
+            why="either it is a different repository, it was not updated when the kit was replaced, or its list of "
+            "trusted hosts was rolled back, in which case backups may have been forged",
+            next_step="use another repository. If this one was unavailable when the kit was replaced, run the "
+            "replacement command again",
         )
 
 

@@ -62,11 +62,11 @@ def look_up(
         raise _unknown(text, configuration, file)
     if entry.form is Form.PLAIN and not accepts_plain:
         raise errors.Usage(
-            f"`{text}` keeps backups as plain files, and this command needs a repository",
+            f"`{text}` stores backups as plain files, but this command requires a repository",
             where=str(file),
-            why=f'the configuration has `form = "plain"` for `{text}`',
-            next_step=f"specify a repository. The files in {entry.location} need no backstay: decrypt one with age or gpg, unpack "
-            "it with zstd, and restore it with etcdutl",
+            why=f'the configuration sets `form = "plain"` for `{text}`',
+            next_step=f"specify a repository. The files in {entry.location} can be restored without backstay: decrypt "
+            "them with age or gpg, decompress them with zstd, and restore them with etcdutl",
         )
     return Named(entry, configuration, file)
 
@@ -86,7 +86,7 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
         return errors.Usage(
             f"`{text}` is a cluster, not a repository",
             where=str(file),
-            next_step=f"specify a repository of this cluster: {listed}. To select the cluster, use "
+            next_step=f"specify one of this cluster's repositories: {listed}. To select the cluster, use "
             f"`{fragment('--cluster {}', text)}`",
         )
     if text in ("replace", "rotate", "renew", "new"):  # as in `backstay kit replace`
@@ -100,12 +100,12 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
             next_step=f"specify the repository first: `{names[0] if names else 'REPO'} --at latest`",
         )
     return errors.Usage(
-        f"the configuration has no repository `{text}`, and no directory has that name",
+        f"`{text}` is neither a configured repository nor an existing directory",
         where=str(file),
-        why=f"the repositories in the configuration: {', '.join(names) or 'none'}",
+        why=f"configured repositories: {', '.join(names) or 'none'}",
         next_step=f"did you mean `{better}`?"
         if better
-        else f"add [repositories.{text}] to the configuration, or write a directory as a path, such as ./{text}",
+        else f"add [repositories.{text}] to the configuration, or specify a directory path such as ./{text}",
     )
 
 
@@ -118,19 +118,19 @@ def named_cluster(configuration: Configuration, name: str, file: Path) -> Cluste
     if not name:
         names = ", ".join(configuration.clusters) or "none"
         raise errors.Usage(
-            "you must specify the cluster",
+            "you must specify a cluster",
             where=str(file),
-            why=f"the clusters in the configuration: {names}",
-            next_step="add the name of one of these clusters to the command",
+            why=f"configured clusters: {names}",
+            next_step="add one of these cluster names to the command",
         )
     better = nearest(name, list(configuration.clusters))
     raise errors.Usage(
-        f"the configuration has no cluster {name!r}",
+        f"the cluster {name!r} is not defined in the configuration",
         where=str(file),
-        why=f"the clusters in the configuration: {', '.join(configuration.clusters) or 'none'}",
+        why=f"configured clusters: {', '.join(configuration.clusters) or 'none'}",
         next_step=f"did you mean `{better}`?"
         if better
-        else f"add [clusters.{name}] to the configuration, or name another cluster",
+        else f"add [clusters.{name}] to the configuration, or specify a different cluster",
     )
 
 
@@ -161,7 +161,7 @@ def connection_to(cluster: Cluster, connection: ConnectionSettings) -> Connectio
         user=connection.user if connection.user is not None else cluster.user or None,
         origins={
             **connection.origins,
-            "endpoints": f"the configuration of {cluster.name}",
+            "endpoints": f"the configuration for {cluster.name}",
             "user": "the configuration",
         },
     )

@@ -66,11 +66,11 @@ def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
     entry = named.entry
     if len(clusters) > 1:
         raise errors.Usage(
-            f"{len(clusters)} clusters use `{entry.name}`, so you must choose whose retention rules to use",
+            f"{len(clusters)} clusters use `{entry.name}`, so you must select which cluster's retention policy to apply",
             where=str(named.file),
             why="the clusters are "
             + ", ".join(f"{configured.name} (tier {configured.tier.name})" for configured in clusters),
-            next_step="choose a cluster with --cluster NAME, or give the rules with --keep",
+            next_step="select a cluster with --cluster NAME, or specify the retention rules with --keep",
         )
     chosen = clusters[0]
     others = tuple(
@@ -78,7 +78,7 @@ def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
         for repository in chosen.repositories
         if repository.form is Form.REPOSITORY and repository.name != entry.name
     )
-    policy_source = f"the tier {chosen.tier.name} of {chosen.name} in {named.file}"
+    policy_source = f"tier {chosen.tier.name} of cluster {chosen.name} in {named.file}"
     return ConfiguredPolicy(entry.retention(chosen.tier), chosen, policy_source, others if entry.requires_copy else ())
 
 

@@ -107,7 +107,7 @@ def describe_origin(names: Sequence[str], environment: Mapping[str, str], files:
     subject = " and ".join(used)
     if same := next((file for file, values in saved.items() if values == used), None):
         return f"{subject} came from {same}"
-    return f"{subject} came from the environment of this command" + "".join(f", not from {file}" for file in saved)
+    return f"{subject} came from the environment" + "".join(f", not from {file}" for file in saved)
 
 
 def deployments_using(configuration: Configuration, location: Location) -> list[str]:

@@ -97,8 +97,7 @@ def _refuse_joining(settings: ServerSettings) -> None:
         raise errors.SeveralMembersWanted(
             "`serve --from` always runs as a single member, so it cannot join an existing cluster",
             where="--initial-cluster-state",
-            next_step="remove the setting `initial-cluster-state` from the flags, the environment variables or the configuration "
-            "file",
+            next_step="remove `initial-cluster-state` from the flags, environment variables or configuration file",
         )
 
 

@@ -25,6 +25,7 @@ def signing_keys(files: Sequence[Path], environment: Mapping[str, str]) -> tuple
                 "cannot read the signing key",
                 where=str(path),
                 why=problem.strerror or str(problem),
-                next_step="allow this user to read the file, or specify another file with --signing-key or BACKSTAY_SIGNING_KEY",
+                next_step="give the current user read access to the file, or specify a different file with "
+                "--signing-key or BACKSTAY_SIGNING_KEY",
             ) from problem
     return tuple(found)

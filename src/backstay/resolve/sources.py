@@ -121,8 +121,8 @@ class Sources:
                 problem.what,
                 where=f"{source}, {problem.where}",
                 why=problem.why,
-                next_step=f"run `{suggest(OWN, 'backstay snapshot verify {}', source)}` to list all damage, "
-                f"and {other_copy(source)}; " + last_resort(source),
+                next_step=f"run `{suggest(OWN, 'backstay snapshot verify {}', source)}` to list all problems, and "
+                f"{other_copy(source)}; " + last_resort(source),
             ) from problem
 
     @contextmanager
@@ -180,8 +180,8 @@ class Sources:
             if lacks_its_log(Path(source)):
                 whole = Path(source).absolute().parents[2]
                 reporter.warn(
-                    f"`{source}` is only etcd's database, and the write-ahead log may have newer writes: "
-                    f"to read both, specify the data directory `{whole}`"
+                    f"`{source}` is only the etcd database, and the WAL may contain newer writes; to read both, "
+                    f"specify the data directory `{whole}`"
                 )
             unpacking = self.access.unpacking(adopt_log=self.adopt_log, source_wal_dir=self.source_wal_dir)
             with (
@@ -213,11 +213,11 @@ def refuse_point(source: str, at: str, cluster: str) -> None:
     """Raise `Usage` if a backup is named for a source that is not a repository."""
     if at or cluster:
         raise errors.Usage(
-            f"`{source}` is not a repository, so you cannot choose a backup in it",
+            f"cannot select a backup because `{source}` is not a repository",
             where=source,
             next_step=advice(
-                "remove --at and --cluster; to read an older state of a file, specify its revision, "
-                "as in `backstay keys FILE --revision 120`"
+                "remove --at and --cluster; to read older data from a file, specify a revision, as in `backstay keys "
+                "FILE --revision 120`"
             ),
         )
 

@@ -20,7 +20,7 @@ def require_zone(text: str, now: datetime, retype: Retype) -> None:
     if lacks_zone(text) and (offset := _local_offset(text, now)) is not None:
         plain = text.strip()
         raise errors.Usage(
-            f"`{text}` has no time zone, and the clock of this host is not set to UTC",
+            f"`{text}` does not specify a time zone, and this host's time zone is not UTC",
             next_step=advice(
                 "for local time: {}\nfor UTC: {}",
                 retype(f"{plain}{offset}"),
@@ -31,7 +31,7 @@ def require_zone(text: str, now: datetime, retype: Retype) -> None:
         read_relative(text, now)
     except NotYetToday as problem:
         raise errors.Usage(
-            f"`{text}` has not come yet today",
+            f"`{text}` is later today, which is in the future",
             why=f"it is now {now:%H:%M:%S} UTC",
             next_step=advice(
                 "check the time zone; for yesterday: {}",

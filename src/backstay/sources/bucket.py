@@ -48,7 +48,7 @@ class BucketFile:
                     progress.advance(len(chunk))
                 if file.tell() != size:
                     raise errors.SourceChanged(
-                        f"`{self.address}` was changed while it was downloaded", where=self.address
+                        f"`{self.address}` was modified while it was being downloaded", where=self.address
                     )
             os.utime(path, (self.blob.modified.timestamp(),) * 2)
         return path
@@ -63,7 +63,7 @@ class BucketFile:
                 yield path
 
 
-_ELSEWHERE = "set TMPDIR to a directory with enough room for the file"
+_ELSEWHERE = "set TMPDIR to a directory with enough free space for the file"
 
 
 def _private(path: str, flags: int) -> int:

@@ -46,7 +46,7 @@ def keys_withheld(client: Client, readable: tuple[KeyRange, ...]) -> Finding:
     """The finding that names the keys that the user may read."""
     names = ", ".join(map(_range_text, readable[:_MOST_NAMED]))
     more = f" and {len(readable) - _MOST_NAMED} more" if len(readable) > _MOST_NAMED else ""
-    return KEYS_WITHHELD.at(f"user {client.options.credentials.user}", f"may read only {names}{more}")
+    return KEYS_WITHHELD.at(f"user {client.options.credentials.user}", f"can only read {names}{more}")
 
 
 def _range_text(keys: KeyRange) -> str:
@@ -54,9 +54,9 @@ def _range_text(keys: KeyRange) -> str:
     if keys.end == keys.start + b"\0":
         return f"the key {start}"
     if keys.end is None:
-        return f"the keys from {start} on"
+        return f"the keys from {start} onwards"
     if keys.end == after_prefix(keys.start):
-        return f"the keys below {start}"
+        return f"the keys with the prefix {start}"
     return f"the keys from {start} up to but not including {key_text(keys.end)}"
 
 
@@ -68,7 +68,7 @@ def keys_of_version_2(client: Client) -> Finding | None:
         names = ", ".join(str(node["key"]) for node in nodes[:_MOST_NAMED])
     except ValueError, LookupError, TypeError, RecursionError:
         return None
-    evidence = f"also has keys of the old API v2, which backstay neither shows nor backs up: {names}"
+    evidence = f"also contains keys from the legacy v2 API, which backstay does not show or back up: {names}"
     return (
         KEYS_OF_V2.at("this etcd", f"{evidence}. To list them, run `ETCDCTL_API=2 etcdctl ls -r /`") if names else None
     )

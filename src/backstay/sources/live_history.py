@@ -67,7 +67,7 @@ def records(
                 if silences == _MOST_SILENCES:
                     raise errors.StreamBroken(
                         "etcd has stopped sending its history",
-                        next_step="if this is a proxy, name a member with --endpoints",
+                        next_step="if this endpoint is a proxy, specify an etcd member directly with --endpoints",
                     )
                 continue
             silences = 0

@@ -45,10 +45,10 @@ def open_direct(
         return LiveSource(connect(), in_part=in_part)
     if "://" in text:
         raise errors.SourceUnknown(
-            f"`{text}` is an address, not a file or directory",
+            f"`{text}` is a network address, not a file or directory",
             where=text,
-            next_step=f"to read from this etcd, write `{LIVE}` instead of the address, "
-            f"and add `{fragment('--endpoints {}', text)}`",
+            next_step=f"to read from this etcd, specify `{LIVE}` instead of the address and add "
+            f"`{fragment('--endpoints {}', text)}`",
         )
     return StoredSource(open_store(Path(text), unpacking=unpacking))
 

@@ -109,7 +109,7 @@ class _Walk:
             start += _ELEMENT_SIZE
             room -= key_size + value_size
             if value_end > end or room < 0:
-                raise FormatError("leaf element is outside its page, or overlaps another", offset=key_at)
+                raise FormatError("leaf element is outside its page or overlaps another element", offset=key_at)
             size = buffer[value_at + 1] if value_size > 2 and buffer[value_at] == 0x0A else 0x80
             key_end = value_at + 2 + size
             if size < 0x80 and key_end <= value_end:
@@ -140,7 +140,7 @@ class _Walk:
         if is_again:
             return FormatError(f"page {number} is referenced twice", offset=number * self._page_size)
         page = self._store.database.page(number)
-        return page.fail("a page of a bucket is neither branch nor leaf")
+        return page.fail("a bucket page is neither a branch nor a leaf page")
 
     def small_database(self) -> None:
         """Add the records of a database whose only leaf is stored inside another page."""

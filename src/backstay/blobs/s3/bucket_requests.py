@@ -39,7 +39,7 @@ def virtual_host(bucket: str, service: str) -> str:
         ipaddress.ip_address(host)
     except ValueError:
         return f"{url.scheme}://{bucket}.{url.netloc}{url.path}"
-    raise invalid(f"`path-style=no` needs a host name, but {host} is an IP address: remove `path-style=no`")
+    raise invalid(f"`path-style=no` requires a host name, but {host} is an IP address; remove `path-style=no`")
 
 
 class BucketRequests:
@@ -74,14 +74,14 @@ class BucketRequests:
             return self._client.call(operation, Bucket=self._bucket, **parameters)
         except NoCredentials as problem:
             raise errors.StorageDenied(
-                "backstay found no usable credentials for the bucket",
+                "no usable credentials were found for the bucket",
                 where=self.location,
                 why=str(problem),
-                next_step="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the pod or machine a role",
+                next_step="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or assign an IAM role to the pod or machine",
             ) from problem
         except NoAnswer as problem:
             raise errors.StorageUnreachable(
-                "the server of the bucket does not answer", where=self.location, why=str(problem)
+                "the S3 server is not responding", where=self.location, why=str(problem)
             ) from problem
 
     def refused(self, answer: AwsResponse, what: str) -> errors.BackstayError:
@@ -101,7 +101,7 @@ class BucketRequests:
         if not (page.fields and page.body) or any(
             not entry.keys() >= {"Key", "Size", "LastModified"} for entry in entries
         ):
-            raise errors.StorageFailed(what, where=self.location, why="the response is not a listing in S3's format")
+            raise errors.StorageFailed(what, where=self.location, why="the response is not a valid S3 listing")
         return entries
 
 

@@ -64,7 +64,7 @@ def _harms(rule: _Fields) -> Iterator[str]:
     if days := expiration.get("Days"):
         yield f"{name} deletes objects after {days} days"
     if date := expiration.get("Date"):
-        yield f"{name} deletes objects from {date:%Y-%m-%d} on"
+        yield f"{name} deletes objects starting on {date:%Y-%m-%d}"
     for transition in rule.get("Transitions", ()):
         if (target := transition.get("StorageClass")) in _OFFLINE_CLASSES:
             yield f"{name} moves objects to {target}, where they cannot be read"

@@ -55,7 +55,7 @@ class ObjectLocks:
         try:
             answer = self._requests.call("get_object_lock_configuration")
         except errors.BackstayError as problem:
-            return self._unsupported(f"it does not answer: {problem.why}")
+            return self._unsupported(f"the server did not respond: {problem.why}")
         if answer.status in BUSY or answer.code == "InternalError":
             raise self._error(answer, "")
         configuration = answer.fields.get("ObjectLockConfiguration", {})
@@ -64,7 +64,9 @@ class ObjectLocks:
             return None
         if answer.status in (401, 403):
             return self._error(answer, "")
-        return self._unsupported(answer.reason if answer.status != 200 else "the bucket was made without Object Lock")
+        return self._unsupported(
+            answer.reason if answer.status != 200 else "the bucket was created without Object Lock"
+        )
 
     def until(self, path: str) -> datetime | None:
         """The date of the lock of the object at `path`."""
@@ -76,7 +78,7 @@ class ObjectLocks:
         if answer.status == 200:
             retention = answer.fields.get("Retention", {})
             if "RetainUntilDate" not in retention:
-                raise self._unsupported("the server ignores requests about locks")
+                raise self._unsupported("the server ignores Object Lock requests")
             return _Retention(retention.get("Mode", "").lower() or self._mode, with_zone(retention["RetainUntilDate"]))
         code = answer.code
         if code in _NONE or (code in _CANNOT and self.refusal() is None):
@@ -113,10 +115,11 @@ class ObjectLocks:
             self._extend(path, before, until)
             if self._default_mode == before.mode == "governance":
                 raise errors.StorageDenied(
-                    "new objects are locked in governance mode, although the location says `lock=compliance`",
+                    "new objects are locked in governance mode even though the location specifies `lock=compliance`",
                     where=self._requests.location,
-                    why="the bucket's default retention has that mode, and the storage refuses to change it",
-                    next_step="set the default retention of the bucket to compliance, or remove it",
+                    why="the bucket's default retention uses governance mode, and the storage backend does not allow "
+                    "it to be changed",
+                    next_step="set the bucket's default retention to compliance mode, or remove it",
                 ) from problem
 
     def _put_retention(self, path: str, mode: str, until: datetime) -> None:
@@ -137,5 +140,5 @@ class ObjectLocks:
             return self._unsupported(answer.reason)
         if code == "NoSuchKey" or (answer.status == 404 and not code):
             return errors.BlobNotFound(f"the object `{path}` does not exist", where=self._requests.location)
-        what = f"cannot lock `{path}`" if path else "cannot find out whether the bucket supports locks"
+        what = f"cannot lock `{path}`" if path else "cannot determine whether the bucket supports object lock"
         return self._requests.refused(answer, what)

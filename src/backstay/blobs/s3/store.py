@@ -29,9 +29,7 @@ from backstay.runtime.clock import SystemClock
 if TYPE_CHECKING:  # these names exist only in type stubs
     from obstore.store import S3Config, S3Credential
 
-_HOST_HAS_BUCKET = (
-    "add `path-style=no` to the location: this storage accepts the bucket only as a part of the host name"
-)
+_HOST_HAS_BUCKET = "add `path-style=no` to the location, because this server only accepts virtual-hosted-style requests"
 S3 = ServiceCodes(
     container="bucket",
     container_absent=frozenset({"NoSuchBucket"}),
@@ -63,30 +61,31 @@ S3 = ServiceCodes(
     locked=frozenset({"ObjectLockedByBucketPolicy"}),
     archived=frozenset({"InvalidObjectState"}),
     next_steps={
-        "AccessDenied": "allow this key to list the bucket, and to get, put and delete objects in it; if a policy requires "
-        "server-side encryption, add `sse=AES256` or `sse=aws:kms` to the location",
-        "InvalidAccessKeyId": "correct AWS_ACCESS_KEY_ID, or the endpoint in the location: this storage does not have the key",
-        "SignatureDoesNotMatch": "correct AWS_SECRET_ACCESS_KEY: it does not match the access key. If it does match, check "
-        "whether a proxy in front of the storage changes the header `Host`",
-        "ExpiredToken": "get new credentials: these were temporary, and have expired",
-        "RequestTimeTooSkewed": "set the clock of this host: it is more than 15 minutes off",
-        "AuthorizationHeaderMalformed": "name the bucket's region in the location: `region=NAME`",
-        "InvalidRegionName": "name the bucket's region in the location: `region=NAME`",
-        "InvalidBucketName": "correct the name of the bucket behind `s3://`",
+        "AccessDenied": "grant this access key permission to list the bucket and to get, put and delete objects; if a policy "
+        "requires server-side encryption, add `sse=AES256` or `sse=aws:kms` to the location",
+        "InvalidAccessKeyId": "the server does not recognise this access key; "
+        "correct AWS_ACCESS_KEY_ID or the endpoint in the location",
+        "SignatureDoesNotMatch": "check that AWS_SECRET_ACCESS_KEY matches the access key. "
+        "If it does, check whether a proxy in front of the storage server rewrites the `Host` header",
+        "ExpiredToken": "these temporary credentials have expired; obtain new ones",
+        "RequestTimeTooSkewed": "correct this host's clock, which is off by more than 15 minutes",
+        "AuthorizationHeaderMalformed": "specify the bucket's region in the location with `region=NAME`",
+        "InvalidRegionName": "specify the bucket's region in the location with `region=NAME`",
+        "InvalidBucketName": "correct the bucket name after `s3://`",
         "SecondLevelDomainForbidden": _HOST_HAS_BUCKET,
         "PathStyleDomainForbidden": _HOST_HAS_BUCKET,
-        "NotImplemented": "if the storage does not support checksums of requests, add `checksum=none` to the location",
+        "NotImplemented": "if the server does not support request checksums, add `checksum=none` to the location",
     },
-    credentials="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, which sudo passes on only with --preserve-env=NAME; or give "
-    "this machine a role",
+    credentials="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (with sudo, use --preserve-env=NAME), or assign an "
+    "IAM role to this machine",
 )
-_ELSEWHERE = "if the bucket is not at AWS, add its server to the location: `endpoint=https://HOST`"
+_ELSEWHERE = "if the bucket is not hosted on AWS, add `endpoint=https://HOST` to the location"
 AWS = replace(
     S3,
     next_steps={
         **S3.next_steps,
         "InvalidAccessKeyId": f"{_ELSEWHERE}; otherwise correct AWS_ACCESS_KEY_ID",
-        "NoSuchBucket": f"{_ELSEWHERE}; otherwise create the bucket, or correct its name",
+        "NoSuchBucket": f"{_ELSEWHERE}; otherwise create the bucket or correct its name",
     },
 )
 """The same for a location without an endpoint. Users of other servers often forget the endpoint."""

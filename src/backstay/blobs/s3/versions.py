@@ -66,7 +66,7 @@ def _older_versions(requests: BucketRequests, prefix: str) -> Iterator[_Version]
         page = requests.call("list_object_versions", Prefix=prefix, MaxKeys=KEYS_A_PAGE, **start)
         if page.status in (405, 501) or page.code == "NotImplemented":
             return  # the server does not support versions
-        for found in requests.entries(page, "Versions", "cannot list the versions in the bucket"):
+        for found in requests.entries(page, "Versions", "cannot list the object versions in the bucket"):
             name = found["Key"].removeprefix(prefix)
             if not found.get("IsLatest") and is_name(name):
                 yield _Version(Blob(name, found["Size"], with_zone(found["LastModified"])), found.get("VersionId", ""))

@@ -104,17 +104,23 @@ class SftpConnection:
         if isinstance(problem, NOTHING_THERE):
             return not_found(self, name)
         if isinstance(problem, asyncssh.HostKeyNotVerifiable):
-            what = "the file `known_hosts` does not have the host key that the server sent"
+            what = "the host key sent by the server is not in `known_hosts`"
             return errors.StorageHostUnknown(what, where=where, why=why, next_step=self._about_host_key())
         if isinstance(problem, socket.gaierror):
-            why = f"this host cannot resolve the name {self.options.host}"
-            step = "correct the host in the location; for a name from ~/.ssh/config, write its HostName, Port and User"
+            why = f"cannot resolve the host name {self.options.host}"
+            step = (
+                "correct the host in the location; for an alias from ~/.ssh/config, specify its HostName, Port and "
+                "User instead"
+            )
             return errors.StorageUnreachable(what, where=where, why=why, next_step=step)
         if isinstance(problem, asyncssh.ChannelOpenError) and problem.code == OPEN_CONNECT_FAILED:
             return errors.StorageUnreachable(what, where=where, why=why)  # lost, or too many sessions
         if isinstance(problem, asyncssh.ChannelOpenError):
-            why = f"the server accepts SSH, but not SFTP: {why}"
-            step = "enable SFTP: on a NAS among its file services, for OpenSSH with `Subsystem sftp internal-sftp` in sshd_config"
+            why = f"the server accepts SSH connections but not SFTP: {why}"
+            step = (
+                "enable SFTP in the file services settings of your NAS or, for OpenSSH, add `Subsystem sftp "
+                "internal-sftp` to sshd_config"
+            )
             return errors.StorageUnsupported(what, where=where, why=why, next_step=step)
         if isinstance(problem, asyncssh.PermissionDenied):
             return errors.StorageDenied(what, where=where, why=why, next_step=self._about_login())
@@ -158,26 +164,29 @@ class SftpConnection:
         folder = options.known_hosts.parent
         make = "" if file_status.is_dir(folder) else suggest(ROUTINE, "mkdir -p -m 700 {} && ", folder)
         scan = make + suggest(ROUTINE, "ssh-keyscan -p {} {} >> {}", options.port, options.host, options.known_hosts)
-        return f"add the key with `{scan}`, and compare its fingerprint with the one on the server"
+        return f"add the key with `{scan}` and verify its fingerprint against the one on the server"
 
     def _about_login(self) -> str:
         """The next step for a server that refuses the keys and the password."""
         options = self.options
         if self._locked:
             return (
-                f"the SSH key `{self._locked}` has a passphrase: set BACKSTAY_SFTP_KEY_PASSPHRASE, or use an ssh-agent "
-                "(sudo passes on both only with --preserve-env=NAME)"
+                f"the SSH key `{self._locked}` is protected by a passphrase; set BACKSTAY_SFTP_KEY_PASSPHRASE or use "
+                "ssh-agent (with sudo, both require --preserve-env=NAME)"
             )
         copy = suggest(ROUTINE, "ssh-copy-id -p {} {}", options.port, f"{options.user}@{options.host}")
-        make = "" if options.keys or options.agent else "make a key with `ssh-keygen`, then "
-        return f"{make}let the server accept the SSH key of this host: `{copy}`; or set BACKSTAY_SFTP_KEY or BACKSTAY_SFTP_PASSWORD"
+        make = "" if options.keys or options.agent else "generate a key with `ssh-keygen`, then "
+        return (
+            f"{make}authorise this host's SSH key on the server with `{copy}`, or set BACKSTAY_SFTP_KEY or "
+            "BACKSTAY_SFTP_PASSWORD"
+        )
 
     async def _connect(self) -> _Session:
         options = self.options
         if not file_status.is_file(options.known_hosts):
             why = f"the file `{options.known_hosts}` does not exist"
             raise errors.StorageHostUnknown(
-                "the SSH host key of the server is unknown",
+                "the server's SSH host key is unknown",
                 where=self.location,
                 why=why,
                 next_step=self._about_host_key(),
@@ -213,7 +222,7 @@ class SftpConnection:
             return asyncssh.import_known_hosts(read_small(file, 16 << 20).decode("utf-8-sig"))
         except UnicodeDecodeError as problem:
             raise errors.StorageHostUnknown(
-                "the file of known SSH hosts is not UTF-8",
+                "the SSH known hosts file is not valid UTF-8",
                 where=f"{file}:{undecodable_line(problem)}",
                 next_step=SAVE_AS_UTF_8,
             ) from None
@@ -226,7 +235,8 @@ class SftpConnection:
                 await client.mkdir(self._root, asyncssh.SFTPAttrs(permissions=0o700))
             except NOTHING_THERE:
                 why = (
-                    f"backstay creates only the last directory, but `{PurePosixPath(self._root).parent}` is missing too"
+                    f"the parent directory `{PurePosixPath(self._root).parent}` is also missing, and backstay does "
+                    "not create parent directories"
                 )
             except (*_DENIED, asyncssh.SFTPFailure) as problem:
                 why = f"the user {self.options.user} cannot create it: {problem.reason}"
@@ -236,9 +246,9 @@ class SftpConnection:
             f"the directory `{self._root}` does not exist on the SFTP server",
             where=self.location,
             why=why,
-            next_step="create the directory, or correct its path. To see the server's paths, log in with the program `sftp`. "
-            "In backstay, a path below the home directory begins with /~/. On a Synology NAS, paths begin with the shared "
-            "folder, without /volume1",
+            next_step="create the directory or correct the path. To browse the server's paths, log in with `sftp`. "
+            "In backstay, paths relative to the home directory begin with /~/. On a Synology NAS, paths begin with "
+            "the shared folder and omit /volume1",
         )
 
     def _keys(self) -> Sequence[asyncssh.SSHKey]:

@@ -89,7 +89,7 @@ class SftpStore:
             while offset < end:
                 chunk = self._connection.run(self._read(file, min(CHUNK_BYTES, end - offset), offset), name)
                 if not chunk:
-                    why = f"the file became shorter during the reading: it had {size} bytes, and now has {offset}"
+                    why = f"the file was truncated from {size} to {offset} bytes while it was being read"
                     raise errors.StorageBrokenOff(f"cannot read `{name}`", where=self.location, why=why)
                 offset += len(chunk)
                 yield chunk
@@ -138,7 +138,7 @@ class SftpStore:
                     if not await client.lexists(str(directory)):  # otherwise another writer has just created it
                         raise
             if not await client.isdir(str(directory)):
-                raise exists(self, name, "a folder in this name already exists as a file")
+                raise exists(self, name, "a directory in this path already exists as a file")
         return await client.open(temporary, "xb", asyncssh.SFTPAttrs(permissions=0o600), block_size=-1)
 
     async def _write(self, file: asyncssh.SFTPClientFile, data: bytes) -> None:

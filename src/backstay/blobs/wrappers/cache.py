@@ -220,7 +220,9 @@ class BlockFiles:
                 self._granted_bytes = size + STEP_BYTES
             except RoomRefusedError as refusal:
                 self._has_yielded = True
-                warn(f"the cache in `{self._directory}` does not grow: {refusal.strerror}; {self._setting} moves it")
+                warn(
+                    f"cannot grow the cache in `{self._directory}`: {refusal.strerror}; use {self._setting} to move it"
+                )
         self._granted_bytes -= size + _FILE_BYTES
         return not self._has_yielded
 

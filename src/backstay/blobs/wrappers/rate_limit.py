@@ -13,7 +13,7 @@ class Rate:
 
     def __init__(self, bytes_per_second: float, clock: Clock) -> None:
         if bytes_per_second <= 0:
-            raise ValueError("the limit for transfers must be more than 0 bytes per second")
+            raise ValueError("the transfer rate limit must be greater than 0 bytes per second")
         self._bytes_per_second = bytes_per_second
         self._clock = clock
         self._lock = threading.Lock()

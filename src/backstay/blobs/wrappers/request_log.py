@@ -65,12 +65,17 @@ class _LoggedStore(ForwardingStore):
             self._inner.lock(name, until)
 
     def locked_until(self, name: str) -> datetime | None:
-        with self._request("get the lock of", name):
+        with self._request("get lock status of", name):
             return self._inner.locked_until(name)
 
     def close(self) -> None:
         if self._requests:
-            _log.info("storage %s took %.3f s for %s", self.location, self._seconds, counted(self._requests, "request"))
+            _log.info(
+                "storage backend %s took %.3f s for %s",
+                self.location,
+                self._seconds,
+                counted(self._requests, "request"),
+            )
         self._inner.close()
 
     @contextlib.contextmanager

@@ -39,7 +39,9 @@ class RetryPolicy:
 
     def __post_init__(self) -> None:
         if self.attempts < 1 or min(self.first_pause_seconds, self.longest_pause_seconds, self.total_seconds) < 0:
-            raise ValueError("a request needs at least 1 attempt, and its pauses and time limit must not be negative")
+            raise ValueError(
+                "the number of attempts must be at least 1, and the retry delays and timeout must not be negative"
+            )
 
 
 class Attempt(NamedTuple):
@@ -54,7 +56,7 @@ def _final_error(last: errors.BackstayError, attempts: Sequence[Attempt]) -> err
     """The last error of several attempts. Its details list all attempts, oldest first."""
     tried = f"gave up after {counted(len(attempts), 'attempt')} in {attempts[-1].seconds:.0f} s"
     others = dict.fromkeys(attempt.code for attempt in attempts[:-1] if attempt.code != last.kind.code)
-    before = f"; before that: {', '.join(others)}" if others else ""
+    before = f"; earlier errors: {', '.join(others)}" if others else ""
     why = f"{last.why}; {tried}{before}" if last.why else f"{tried}{before}"
     history = "\n".join(f"{attempt.seconds:.3f} s: {attempt.code}: {attempt.text}" for attempt in attempts)
     return last.restated(last.what, where=last.where, why=why, next_step=last.next_step, details=history)

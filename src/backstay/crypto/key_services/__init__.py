@@ -71,6 +71,6 @@ class KeyServices:
         if kind == AWS_KMS:
             return AwsKms(public, self._environment, self._clock)
         raise errors.RepositoryNewer(
-            "the repository is encrypted to a kind of key that this release of backstay does not support",
-            why=f"the kind of key is {kind!r}",
+            "the repository is encrypted with a key type that this version of backstay does not support",
+            why=f"the key type is {kind!r}",
         )

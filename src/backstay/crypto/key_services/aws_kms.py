@@ -39,8 +39,8 @@ class AwsKms:
         found = _ARN.fullmatch(address_of(public))
         if found is None:
             raise errors.RecipientInvalid(
-                f"`{public[:100]}` is not a valid key of AWS KMS",
-                next_step="write the key as `aws-kms:arn:aws:kms:REGION:ACCOUNT:key/ID`",
+                f"`{public[:100]}` is not a valid AWS KMS key",
+                next_step="specify the key as `aws-kms:arn:aws:kms:REGION:ACCOUNT:key/ID`",
             )
         self.public = public
         self._arn, self._region = address_of(public), found[2]
@@ -91,10 +91,10 @@ class AwsKms:
             response = self._client.call(operation, EncryptionContext=bound, **parameters)
         except NoCredentials as problem:
             self._failure = errors.KeyServiceDenied(
-                "no credentials for AWS KMS were found",
+                "no AWS KMS credentials were found",
                 where=self.public,
                 why=str(problem),
-                next_step="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the pod or machine a role",
+                next_step="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or assign an IAM role to the pod or machine",
             )
             raise self._failure from problem
         except NoAnswer as problem:
@@ -113,7 +113,7 @@ class AwsKms:
         if response.status != 200:
             raise self._failed(response.reason)
         if not response.fields.get(name):
-            raise self._failed(f"the response of AWS KMS does not contain {name}")
+            raise self._failed(f"the AWS KMS response does not contain {name}")
         return bytes(response.fields[name])
 
     def _failed(self, why: str) -> errors.BackstayError:

@@ -16,7 +16,7 @@ _PAUSES_SECONDS = (0.5, 1.0, 2.0, 4.0)
 _BUSY = (412, 429, 500, 502, 503, 504)
 """Vault responds with 412 if a server does not have the newest data yet."""
 _ELSEWHERE = (307, 308)
-_NEXT_STEP = "write the address of the key service as https://HOST:PORT"
+_NEXT_STEP = "specify the key service address as https://HOST:PORT"
 
 
 def require_address(address: str, what: str) -> str:
@@ -26,16 +26,16 @@ def require_address(address: str, what: str) -> str:
         parts.port  # noqa: B018  # raises for an invalid port
     except ValueError as problem:
         raise errors.RecipientInvalid(
-            f"cannot use the address of the key service `{what[:100]}`", why=str(problem), next_step=_NEXT_STEP
+            f"invalid address for the key service `{what[:100]}`", why=str(problem), next_step=_NEXT_STEP
         ) from problem
     why = ""
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username is not None or parts.query:
-        why = "its address must be a URL such as `https://vault.example.org:8200`"
+        why = "the address must be a URL such as `https://vault.example.org:8200`"
     elif parts.scheme == "http" and not is_loopback(parts.hostname):
-        why = "its address is plain http: keys would cross the network in clear text"
+        why = "the address uses plain HTTP, so keys would be sent unencrypted"
     if why:
         raise errors.RecipientInvalid(
-            f"cannot use the address of the key service `{what[:100]}`", why=why, next_step=_NEXT_STEP
+            f"invalid address for the key service `{what[:100]}`", why=why, next_step=_NEXT_STEP
         )
     return address.rstrip("/")
 
@@ -76,7 +76,7 @@ def post(
 
 def unreachable(where: str, problem: NoAnswer) -> errors.BackstayError:
     """Return the error for a key service that has not responded."""
-    return errors.KeyServiceFailed("the key service does not answer", where=where, why=str(problem))
+    return errors.KeyServiceFailed("the key service is not responding", where=where, why=str(problem))
 
 
 def object_of(answer: HttpResponse) -> dict[str, Any] | None:

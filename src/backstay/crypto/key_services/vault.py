@@ -38,8 +38,8 @@ class VaultTransit:
         found = _ADDRESS.fullmatch(address_of(public))
         if found is None:
             raise errors.RecipientInvalid(
-                f"`{public[:100]}` is not a valid key of Vault",
-                next_step="write the key as `vault:https://HOST:PORT/MOUNT/KEY`",
+                f"`{public[:100]}` is not a valid Vault key",
+                next_step="specify the key as `vault:https://HOST:PORT/MOUNT/KEY`",
             )
         self.public = public
         self._address = require_address(found[1], public)
@@ -51,7 +51,7 @@ class VaultTransit:
         status, data = self._call("encrypt", {"plaintext": _text(secret), "associated_data": _bound(context)})
         slot = data.get("ciphertext")
         if status != 200 or not isinstance(slot, str) or not _CIPHERTEXT.fullmatch(slot):
-            raise self._failed(f"Vault answered with status {status} and without a ciphertext")
+            raise self._failed(f"Vault returned status {status} without a ciphertext")
         return slot.encode()
 
     def unwrap(self, slot: bytes, context: SlotContext) -> bytes | None:
@@ -64,7 +64,7 @@ class VaultTransit:
         try:
             return base64.b64decode(str(data.get("plaintext", "")), validate=True)
         except binascii.Error, ValueError:
-            raise self._failed("the answer of Vault is not Base64") from None
+            raise self._failed("the Vault response is not valid Base64") from None
 
     def _call(self, operation: str, content: Mapping[str, str]) -> tuple[int, dict[str, Any]]:
         """The status and data of an answer: 200, or 400 for a ciphertext of another key."""
@@ -89,7 +89,7 @@ class VaultTransit:
             raise
         parsed = object_of(answer)
         if parsed is None:
-            raise self._failed(f"Vault answered with status {answer.status} and without a JSON object")
+            raise self._failed(f"Vault returned status {answer.status} without a JSON object")
         reasons = parsed.get("errors")
         message = ", ".join(map(str, reasons))[:300] if isinstance(reasons, list) else ""
         if answer.status in (401, 403):
@@ -103,7 +103,7 @@ class VaultTransit:
             return 400, {}
         data = parsed.get("data")
         if answer.status != 200 or not isinstance(data, dict):
-            raise self._failed(message or f"Vault answered with status {answer.status}")
+            raise self._failed(message or f"Vault returned status {answer.status}")
         return 200, data
 
     def _token(self) -> str:
@@ -112,17 +112,17 @@ class VaultTransit:
                 return read_small(file).decode("ascii").strip()
             except (OSError, UnicodeDecodeError) as problem:
                 raise errors.KeyServiceDenied(
-                    "cannot read the file with the Vault token",
+                    "cannot read the Vault token file",
                     where=file,
                     why=type(problem).__name__,
-                    next_step="correct the path in VAULT_TOKEN_FILE, or the permissions of this file",
+                    next_step="correct the path in VAULT_TOKEN_FILE or the file permissions",
                 ) from problem
         token = self._environment.get("VAULT_TOKEN", "").strip()
         if not token:
             raise errors.KeyServiceDenied(
-                "no token for Vault was found",
+                "no Vault token was found",
                 where=self.public,
-                next_step="put the token in the variable VAULT_TOKEN, or the path of a file with the token in VAULT_TOKEN_FILE",
+                next_step="set VAULT_TOKEN to the token, or VAULT_TOKEN_FILE to the path of a file that contains it",
             )
         return token
 

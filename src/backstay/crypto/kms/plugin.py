@@ -25,7 +25,7 @@ def call(endpoint: str, method: str, request: bytes, timeout_seconds: float) -> 
         details = getattr(problem, "details", None)  # the class `RpcError` does not declare this method
         why = str(details() if callable(details) else problem)
         raise errors.KmsPluginFailed(
-            "the KMS plugin of the API server did not decrypt a key", where=endpoint, why=why
+            "the API server's KMS plugin failed to decrypt a key", where=endpoint, why=why
         ) from problem  # fmt: skip
 
 

@@ -93,10 +93,10 @@ def open_batch(
         footer.end,
         footer.before,
     ):
-        raise damaged(name, "its notes belong to another run")
+        raise damaged(name, "its metadata belongs to a different data file")
     if name.split("/")[1] != notes.lineage:
         raise errors.ChainBroken(
-            f"`{name}` was written for another directory of the repository, so somebody has moved or copied it here",
+            f"`{name}` was written for a different directory in the repository and has been moved or copied here",
             where=name,
         )
     return Batch(reader, notes)
@@ -119,4 +119,4 @@ def require_content(batch: Batch) -> None:
     for content, _ in batch.reader.frames():
         digest.update(content)
     if digest.hexdigest() != batch.notes.content:
-        raise damaged(batch.reader.name, "its records do not match the hash that its writer has signed")
+        raise damaged(batch.reader.name, "its records do not match the signed hash")

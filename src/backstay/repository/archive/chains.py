@@ -65,7 +65,7 @@ def read_chains(
     counting = _counting(found, is_trusted)
     refused = [batch.reader.name for batch in found if batch.sha256 not in counting]
     if refused and problem is None:
-        problem = errors.WriterRevoked(f"`{min(refused)}` is signed by a key that was revoked", where=min(refused))
+        problem = errors.WriterRevoked(f"`{min(refused)}` is signed by a revoked key", where=min(refused))
     reach = max((batch.notes.end for batch in found), default=revision)
     chains = chains_of([batch for batch in found if batch.sha256 in counting], revision, problem)
     return [chain._replace(reach=reach) for chain in chains]
@@ -76,7 +76,7 @@ def checked_batch(repository: Repository, point: Manifest, blob: Blob) -> Batch 
     try:
         batch = open_batch(repository, blob.name, blob.size)
         if batch.notes.root != point.sequence or batch.notes.is_complete:
-            raise damaged(blob.name, f"it does not follow the backup {point.id}")
+            raise damaged(blob.name, f"it does not continue from backup {point.id}")
         writer = repository.trust.writer(batch.notes.writer)
         # Only the hash in its name proves the batch of a revoked key. For a small batch the check costs no request.
         if batch.reader.is_in_memory or writer is None or writer.revoked is not None:
@@ -102,7 +102,7 @@ def chains_of(batches: Sequence[Batch], revision: int, problem: errors.BackstayE
         path.reverse()
         if before:
             problem = problem or errors.ObjectMissing(
-                f"the archive has a gap: the file whose name ends with `-{before}` is missing",
+                f"the change archive has a gap: the file ending in `-{before}` is missing",
                 where=path[0].reader.name,
             )
         elif path := _continuous(path, revision):
@@ -151,7 +151,7 @@ def _swapped(by_hash: Mapping[str, Batch]) -> errors.BackstayError | None:
         if previous is not None and (previous is batch or previous.notes.end != batch.notes.start):
             names_of_both = " or ".join(sorted({f"`{previous.reader.name}`", f"`{batch.reader.name}`"}))
             return errors.ChainBroken(
-                f"the files of the archive do not fit together: somebody has replaced the content of {names_of_both}",
+                f"the change archive files are inconsistent: the content of {names_of_both} has been replaced",
                 where=batch.reader.name,
             )
     return None

@@ -67,8 +67,8 @@ class MomentReader(PointReader):
         super().__init__(repository, window.point, stored)
         if self.manifest.is_state_only:  # the history was deleted after `window` had been read
             raise errors.PointNotFound(
-                f"the changes after the backup {window.point.id} can no longer be restored",
-                why="the history of this backup has just been deleted",
+                f"the changes after backup {window.point.id} can no longer be restored",
+                why="the change history for this backup has just been deleted",
             )
         self._archived, self._stored = window, stored
         self._later: list[RunReader] | None = None
@@ -175,11 +175,11 @@ class MomentReader(PointReader):
         count = sum(run_reader.footer.count for run_reader in found)
         if count != window.notes[0].records:
             raise errors.PointUnproven(
-                f"changes after the backup {window.point.id} are missing, "
-                "so no time between this backup and the next can be restored",
+                f"some changes after backup {window.point.id} are missing, so point-in-time recovery is not possible "
+                "between this backup and the next",
                 where=window.point.where,
-                why=f"only {count} of {window.notes[0].records} changes are left",
-                next_step=advice("restore the backup {} or the next backup in `backstay list REPO`", window.point.id),
+                why=f"only {count} of {window.notes[0].records} changes remain",
+                next_step=advice("restore backup {} or the next backup shown by `backstay list REPO`", window.point.id),
             )
         for reader in found:
             # `vanished` lists records that compaction removed before the next backup. They still existed at this moment.

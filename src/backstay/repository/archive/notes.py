@@ -130,5 +130,5 @@ def _pairs(fields: Fields, name: str) -> tuple[Pair, ...]:
     values: Sequence[Any] = fields.list(name)
     for value in values:
         if not isinstance(value, list) or len(value) != 2 or not all(type(number) is int for number in value):
-            raise damaged(fields.where, f"its field `{name}` has an invalid value")
+            raise damaged(fields.where, f"the `{name}` field has an invalid value")
     return tuple((first, second) for first, second in values)

@@ -412,7 +412,7 @@ class Timeline:
         index = self._archive.index(point.lineage)
         if (end := index.intact_end(point)) is None:
             return ArchiveEnd(index.dated_arrival)
-        gap = f"the archive has a gap: file number {end.broken} after the backup {point.id} is missing or damaged"
+        gap = f"the change archive has a gap: batch {end.broken} after backup {point.id} is missing or corrupt"
         return ArchiveEnd(time_of(end.second) if end.second else point.time, gap if end.broken else "")
 
 
@@ -431,14 +431,15 @@ def _seen(state: State) -> datetime:
 
 def _locked_archive(point: Manifest) -> str:
     return (
-        f"the archive may have newer changes, after the backup {point.id}, but no available key decrypts them; "
-        "to include them, give a secret key with --identity"
+        f"the change archive may contain newer changes after backup {point.id}, but none of the available keys can "
+        "decrypt them; to include them, specify a private key with --identity"
     )
 
 
 def _rolled_back(window: Window, revision: int) -> str:
     other = fragment("--at {}", State.within(window, window.end).address())
     return (
-        f"another part of the archive has revisions after {revision}, but they are dated before this state: either etcd "
-        f"was restored since, or a clock was wrong; to restore those revisions, use `{other}`"
+        f"another part of the change archive contains revisions after {revision} that are dated before this restore "
+        "point, so either etcd has since been restored or a clock was wrong; to restore those revisions, use "
+        f"`{other}`"
     )

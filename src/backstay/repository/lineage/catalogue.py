@@ -109,9 +109,9 @@ class Catalogue:
         found = tuple(point for point in self.points if cluster in ("", point.cluster))
         if others := self.others_than(cluster) if not found else "":
             raise errors.PointNotFound(
-                f"the repository has no backup of a cluster called `{cluster}`",
-                why=f"it has backups of {others}",
-                next_step="with --cluster, give the name of a cluster that has backups",
+                f"the repository does not contain any backups of the cluster `{cluster}`",
+                why=f"it contains backups of {others}",
+                next_step="use --cluster to specify a cluster that has backups",
             )
         return found
 
@@ -363,7 +363,7 @@ def _require_follows(repository: Repository, before: Manifest | None, manifest: 
     wanted = "" if manifest.sequence == 1 else before.sha256 if before is not None else manifest.previous
     if manifest.previous != wanted:
         raise errors.ChainBroken(
-            f"the signed list of backups is broken: its entry `{manifest.where}` does not continue the entry before it",
+            f"the signed chain of backups is broken: `{manifest.where}` does not link to the previous entry",
             where=manifest.where,
             why="each entry must contain the hash of the previous entry, but this entry contains a different hash",
         )
@@ -397,7 +397,8 @@ def facts_of(repository: Repository, manifest: Manifest) -> PointFacts:
         facts = open_facts(manifest, repository.id, repository.key_of)
     except errors.KeyUnavailable as problem:
         raise errors.KeyUnavailable(
-            f"the backup of {moment_text(manifest.time, SystemClock().now())} UTC needs a secret key, such as operator.key",
+            f"the backup from {moment_text(manifest.time, SystemClock().now())} UTC requires a private key, such as "
+            "operator.key",
             where=problem.where,
             why=problem.why,
             next_step=problem.next_step,
@@ -423,7 +424,7 @@ DAMAGE = (*BROKEN, errors.ObjectMissing, errors.RepositoryNewer)
 def _absent(lineage: str, sequence: int) -> errors.BackstayError:
     where = object_names.manifest(lineage, sequence)
     return errors.ChainBroken(
-        f"the signed list of backups has a gap: `{where}` is missing, although later entries exist", where=where
+        f"the signed chain of backups has a gap: `{where}` is missing even though later entries exist", where=where
     )
 
 

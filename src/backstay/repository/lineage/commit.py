@@ -100,10 +100,10 @@ def require_runs(store: BlobStore, runs: tuple[RunReference, ...]) -> None:
             size = store.stat(run.name).size
         except errors.BlobNotFound as problem:
             raise errors.ObjectMissing(
-                f"the storage has lost `{run.name}`, which backstay wrote", where=store.location
+                f"`{run.name}` was written by backstay but is now missing from storage", where=store.location
             ) from problem
         if size != run.size:
-            raise errors.ObjectDamaged(f"`{run.name}` has {size} bytes instead of {run.size}", where=store.location)
+            raise errors.ObjectDamaged(f"`{run.name}` is {size} bytes, expected {run.size}", where=store.location)
 
 
 def require_seen(repository: Repository, lineage: str, sequence: int, sha256: str) -> bool:
@@ -123,9 +123,7 @@ def require_seen(repository: Repository, lineage: str, sequence: int, sha256: st
     if not found and _is_below_floor(repository, lineage, sequence):
         return False
     raise errors.RepositoryRolledBack(
-        f"somebody changed `{name}` after this host had read the file"
-        if found
-        else f"somebody deleted `{name}` after this host had read the file",
+        f"`{name}` was modified after this host read it" if found else f"`{name}` was deleted after this host read it",
         where=repository.store.location,
     )
 
@@ -184,7 +182,7 @@ def commit(
             return manifest
         taken = number + 1
     raise errors.CommitLost(
-        f"nothing was changed: at each of {ATTEMPTS} attempts, another host changed the repository first",
+        f"no changes were made, because another host modified the repository first on each of {ATTEMPTS} attempts",
         where=f"{object_names.MANIFESTS}{draft.lineage}",
     )
 
@@ -193,7 +191,7 @@ def _read_or_overtaken(repository: Repository, lineage: str, sequence: int) -> M
     try:
         return read_manifest(repository, lineage, sequence, None)
     except errors.ObjectMissing as problem:
-        raise OvertakenError(f"entry {sequence} of the list of backups is missing") from problem
+        raise OvertakenError(f"entry {sequence} is missing from the chain of backups") from problem
     except BROKEN as problem:
         # Anybody who can write to the storage can put a broken manifest there, and that must not stop backups.
         raise OvertakenError(str(problem)) from problem
@@ -209,4 +207,4 @@ def _require_followed(repository: Repository, manifest: Manifest) -> None:
         return
     following = _read_or_overtaken(repository, manifest.lineage, manifest.sequence + 1)
     if following.previous != manifest.sha256:
-        raise OvertakenError(f"maintenance has deleted entry {manifest.sequence} of the list of backups")
+        raise OvertakenError(f"maintenance has deleted entry {manifest.sequence} from the chain of backups")

@@ -24,13 +24,15 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
 
     `purpose` completes "needs a key to". `at` is the value of --at for the best answer of the readable backups.
     """
-    why = f"no available key decrypts the backup of {locked.time:%Y-%m-%d %H:%M} UTC"
+    why = f"none of the available keys can decrypt the backup from {locked.time:%Y-%m-%d %H:%M} UTC"
     writer = repository.trust.writer(locked.writer)
     if writer is not None and writer.label and SystemClock().now() - locked.time < timedelta(days=1):
-        why += escaped(f"; {writer.label} has made it, and reads its own last day without a key")
-    without = f"; with `{fragment('--at {}', at)}`, the command reads only what this host can decrypt" if at else ""
+        why += escaped(
+            f"; it was taken by {writer.label}, which can read its own backups from the last day without a private key"
+        )
+    without = f"; use `{fragment('--at {}', at)}` to read only the backups that this host can decrypt" if at else ""
     return errors.KeyUnavailable(
-        f"the command needs a secret key to {purpose}",
+        f"a private key is required to {purpose}",
         where=locked.where,
         why=why + without,
         next_step=repository.passphrase_advice(),

@@ -149,7 +149,7 @@ def decode_change(kind: str, sequence: int, fields: Fields) -> Change:
 def _points(fields: Fields, sequence: int) -> tuple[int, ...]:
     points = tuple(fields.list("points"))
     if not all(type(point) is int and 1 <= point < sequence for point in points):
-        raise damaged(fields.where, "it changes backups that did not exist when it was written")
+        raise damaged(fields.where, "it modifies backups that did not exist when it was written")
     return points
 
 
@@ -157,7 +157,7 @@ def _row(fields: Fields) -> Row:
     row = Row(fields.text("run", object_names.RUN), fields.texts("replaces", object_names.RUN))
     fields.finish()
     if len(row.replaces) < 2:
-        raise damaged(fields.where, "it merges fewer than two runs")
+        raise damaged(fields.where, "it merges fewer than two data files")
     return row
 
 

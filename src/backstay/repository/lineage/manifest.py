@@ -205,8 +205,8 @@ def require_cluster(name: str) -> str:
     if not _CLUSTER.fullmatch(name):
         better = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._")[:63]
         raise errors.Usage(
-            f"`{name[:100]}` cannot be the name of a cluster",
-            why="a name has up to 63 letters, digits, `.`, `_` and `-`, and begins with a letter or a digit",
+            f"`{name[:100]}` is not a valid cluster name",
+            why="a name must begin with a letter or digit and contain at most 63 letters, digits, `.`, `_` and `-`",
             next_step=f"use the name {better}" if better else "",
         )
     return name
@@ -225,7 +225,7 @@ def open_facts(manifest: Manifest, repository: str, keys: Keys) -> PointFacts:
     header = decode_header(data, where)
     trailer = decode_trailer(data[-TRAILER_SIZE:], len(data), where)
     if header.kind is not ObjectClass.MANIFEST or trailer.offset != HEADER_SIZE or trailer.number != 0:
-        raise damaged(where, "its private part is not an encrypted manifest")
+        raise damaged(where, "its private section is not an encrypted manifest")
     seal = SealReader(header, repository, keys(header.epoch, where), where)
     content = seal.open(0, data[HEADER_SIZE + LENGTH_SIZE : -TRAILER_SIZE], is_last=True)
     return _facts(Fields(parse_object(unpack(content, where), where), where, manifest.format))
@@ -270,15 +270,15 @@ def decode_manifest(
     fields = open_document(document.fields, "manifest", where, repository)
     if fields.text("lineage", object_names.LINEAGE) != lineage or fields.number("sequence", 1) != sequence:
         raise errors.ChainBroken(
-            f"`{where}` has the content of another file, so somebody renamed or replaced it", where=where
+            f"`{where}` contains the content of a different file, so it has been renamed or replaced", where=where
         )
     parent = fields.optional_object("parent")
     kind = fields.text("kind", "[a-z-]{1,40}")
     if kind != BACKUP and kind not in KINDS.values():
         raise errors.RepositoryNewer(
-            f"this release of backstay cannot read `{where}`",
+            f"this version of backstay cannot read `{where}`",
             where=where,
-            why=f"the file has the unknown kind `{kind}`",
+            why=f"the file is of an unknown kind: `{kind}`",
         )
     sealed = _base64(fields)
     public = format_1.decode_salt(sealed[format_1.SALT]) if fields.format == FORMAT_1 else decode_public_facts(fields)
@@ -314,29 +314,29 @@ def _check_runs(manifest: Manifest) -> None:
     if manifest.change is not None:
         merged = [row.run for row in manifest.change.rows] if isinstance(manifest.change, Merge) else []
         if [run.name for run in manifest.runs] != merged or set(kinds) - {ObjectClass.MERGED}:
-            raise damaged(where, "its list of data files differs from the files that it merged")
+            raise damaged(where, "its list of data files does not match the files that it merged")
         if manifest.sealed or manifest.parent is not None:
-            raise damaged(where, "it has fields that only a backup can have")
+            raise damaged(where, "it contains fields that are only valid for a backup")
         return
     if kinds[-1:] == [ObjectClass.COMPANIONS]:
         kinds.pop()
     if kinds[:1] != [ObjectClass.BASE] or kinds[-1:] != [ObjectClass.ENTRIES]:
-        raise damaged(where, "its data files do not begin with a base and end with the entries")
+        raise damaged(where, "its list of data files does not begin with a base file and end with a metadata file")
     if ObjectClass.COMPANIONS in kinds:
-        raise damaged(where, "its certificates and configuration are not in its last data file")
+        raise damaged(where, "its control-plane files are not in its last data file")
 
 
 def _base64(fields: Fields) -> bytes:
     try:
         return base64.b64decode(fields.text("private", longest=1 << 24), validate=True)
     except binascii.Error, ValueError:
-        raise damaged(fields.where, "its private part is not base64") from None
+        raise damaged(fields.where, "its private section is not valid base64") from None
 
 
 def _facts(fields: Fields) -> PointFacts:
     file, hash_kv, source = fields.object("file"), fields.object("hash_kv"), fields.mapping("source")
     if not all(isinstance(value, str) for value in source.values()):
-        raise damaged(fields.where, "its `source` has a value that is not a string")
+        raise damaged(fields.where, "the `source` field contains a value that is not a string")
     facts = PointFacts(
         revision=fields.number("revision", 1),
         compact_revision=fields.number("compact_revision", -1),

@@ -29,5 +29,5 @@ def decode_public_facts(fields: Fields) -> PublicFacts:
     """The facts among the `fields` of a manifest of format 2. Raises `ObjectDamaged`, `RepositoryNewer`."""
     facts = decode_fields(PublicFacts, fields)
     if facts.comparison is not None and not _OPTIONAL_ID.fullmatch(facts.comparison.other):
-        raise damaged(fields.where, "its comparison does not name a backup")
+        raise damaged(fields.where, "its comparison does not refer to a backup")
     return facts

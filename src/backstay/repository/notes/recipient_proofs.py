@@ -92,7 +92,9 @@ def _prove(
         return EpochProof(
             epoch,
             False,
-            "the repository has no key file for it" if isinstance(problem, errors.ObjectMissing) else str(problem),
+            "the repository does not contain a key file for it"
+            if isinstance(problem, errors.ObjectMissing)
+            else str(problem),
         )
     return EpochProof(epoch, True)
 
@@ -105,7 +107,7 @@ def put_proof(repository: Repository, proof: KeyProof, key: SigningKey, entropy:
     """Store a proof. Raises `SigningKeyInvalid` for a key that the repository does not trust."""
     if _signer(repository, key.public) is None:
         raise errors.SigningKeyInvalid(
-            "cannot store the result of the decryption test: the repository does not trust the signing key",
+            "cannot store the decryption test result because the repository does not trust the signing key",
             where=repository.store.location,
             why=f"the result must be signed by a trusted host or by the root key, but the signing key in use is {key.public}",
         )

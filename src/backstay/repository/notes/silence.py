@@ -85,7 +85,7 @@ def put_silence(repository: Repository, cluster: str, silence: Silence, key: Sig
     }
     data = sign_document(repository.head_of(_KIND) | fields, key)
     if (stored := verify_silence(repository, cluster, data)) is None:
-        raise errors.SigningKeyInvalid("the repository does not trust the signing key of this host")
+        raise errors.SigningKeyInvalid("the repository does not trust this host's signing key")
     repository.store.put(_name(cluster), data, create_only=False)
     return stored
 

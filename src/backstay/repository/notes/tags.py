@@ -49,9 +49,9 @@ def require_tag(text: str) -> str:
     """Return `text`, or raise `Usage` if it is not a valid tag."""
     if not is_tag(text):
         raise errors.Usage(
-            f"`{text}` cannot be a tag",
-            why="a tag has up to 63 characters: letters, digits, `.`, `_`, `+` and `-`. It must begin with a letter or `_`. "
-            "It must not be `latest` or `before-delete`, and must not look like the id of a backup",
+            f"`{text}` is not a valid tag",
+            why="a tag must begin with a letter or `_` and contain at most 63 letters, digits, `.`, `_`, `+` and "
+            "`-`. It must not be `latest` or `before-delete`, or resemble a backup ID",
         )
     return text
 
@@ -69,7 +69,7 @@ def put_tag(
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
         raise errors.SigningKeyInvalid(
-            "the repository does not trust the signing key of this host",
+            "the repository does not trust this host's signing key",
             where=repository.store.location,
             why=f"the key is {key.public}",
         )

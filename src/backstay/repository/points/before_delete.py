@@ -43,17 +43,17 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
             return state._replace(doubt=_doubt(timeline, name, item, state))
     if terminating is not None:
         raise errors.PointNotFound(
-            f"the repository has no state from before the deletion of `{name}`",
-            why=f"every stored version of the object is already Terminating, since revision {terminating.mod_revision} or "
-            "earlier",
+            f"the repository does not contain a restore point from before `{name}` was deleted",
+            why="every stored version of the object is already Terminating (since revision "
+            f"{terminating.mod_revision} or earlier)",
             next_step=advice(
-                "use an older backup from another repository. If a Terminating copy of the object is enough for you, "
-                "choose a backup from `backstay list REPO`"
+                "use an older backup from another repository. If a version of the object in the Terminating state is "
+                "sufficient, choose a backup from `backstay list REPO`"
             ),
         )
     raise errors.PointNotFound(
-        f"no backup contains the key `{name}`",
-        next_step=advice("check the name of the key: `backstay keys REPO` lists the keys of the newest saved state"),
+        f"the key `{name}` was not found in any backup",
+        next_step=advice("check the key name; run `backstay keys REPO` to list the keys in the latest restore point"),
     )
 
 
@@ -61,8 +61,8 @@ def _doubt(timeline: Timeline, name: str, item: KeyValue, state: State) -> str:
     """Why a restored cluster may delete the object again; empty if it does not."""
     if is_terminating(item) is None:
         return (
-            f"the value of `{name}` is encrypted or damaged, so the object may already be Terminating in this state; "
-            f"it was last changed at revision {item.mod_revision}"
+            f"the value of `{name}` is encrypted or corrupt, so the object may already be Terminating at this restore "
+            f"point; it was last modified at revision {item.mod_revision}"
         )
     key = _namespace_key(item.key)
     namespace = None if key is None else KeyHistory(timeline, key).at(state)
@@ -70,8 +70,9 @@ def _doubt(timeline: Timeline, name: str, item: KeyValue, state: State) -> str:
         return ""
     other = f"before-delete:{namespace.key.decode('utf-8', 'surrogateescape')}"
     return (
-        f"the namespace of `{name}` {'is' if is_terminating(namespace) else 'may be'} Terminating in this state, "
-        f"and Kubernetes deletes the objects of such a namespace; to restore all of it, use `{fragment('--at {}', other)}`"
+        f"the namespace of `{name}` {'is' if is_terminating(namespace) else 'may be'} Terminating at this restore "
+        "point, and Kubernetes deletes all objects in a terminating namespace; to restore the entire namespace, use "
+        f"`{fragment('--at {}', other)}`"
     )
 
 
@@ -83,15 +84,17 @@ def _namespace_key(key: bytes) -> bytes | None:
 
 
 def _not_deleted(timeline: Timeline, name: str, item: KeyValue, *, only_backups: bool) -> errors.BackstayError:
-    why = f"the newest {'backup' if only_backups or not timeline.has_archive else 'state'} contains the key"
+    why = (
+        f"the latest {'backup' if only_backups or not timeline.has_archive else 'restore point'} still contains the key"
+    )
     if is_terminating(item) is None:
-        why += "; its value is encrypted or damaged, so the object may be Terminating"
+        why += "; its value is encrypted or corrupt, so the object may be Terminating"
     if not only_backups and timeline.has_archive and (problem := timeline.newest().problem) is not None:
         why += f"; newer changes cannot be read: {problem}"
     return errors.PointNotFound(
-        f"the repository shows no deletion of the key `{name}`",
+        f"the repository has no record of the key `{name}` being deleted",
         why=why,
-        next_step="restore the newest backup with `--at latest`",
+        next_step="restore the latest backup with `--at latest`",
     )
 
 
@@ -103,12 +106,14 @@ def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Ve
             revision = state.revision or timeline.facts(state.point).revision
             states.setdefault(version.version, f"{state.point.lineage}@{revision}")
     listed = ", ".join(f"version {number} until {at}" for number, at in list(states.items())[:_SHOWN])
-    step = "choose a time before the deletion; `backstay kube history` with --encryption-config shows when it began"
+    step = (
+        "choose a time before the deletion; to see when it began, run `backstay kube history` with --encryption-config"
+    )
     if 1 in states:
-        step += f"; `{fragment('--at {}', states[1])}` is certainly before it"
+        step += f"; `{fragment('--at {}', states[1])}` is known to precede the deletion"
     return errors.PointNotFound(
-        f"backstay cannot tell when the deletion of `{name}` began",
-        why="a deletion begins when the object becomes Terminating. backstay cannot see when that happened, because these "
-        f"versions of the object are encrypted or damaged: {listed}",
+        f"cannot determine when the deletion of `{name}` began",
+        why="a deletion begins when the object enters the Terminating state, but these versions of the object are "
+        f"encrypted or corrupt and cannot be checked: {listed}",
         next_step=step,
     )

@@ -144,7 +144,7 @@ def companions_of(point: PointReader) -> Listing | None:
         elif entry.bucket == LISTING:
             files.append(_listed(entry, reference.name))
     if about is None:
-        raise damaged(reference.name, "it has no list of its certificates and configuration files")
+        raise damaged(reference.name, "its list of control-plane files is missing")
     listing = Listing(about.texts("layouts", longest=4096), about.texts("recipients", longest=1000), tuple(files))
     about.finish()
     return listing
@@ -164,14 +164,14 @@ def contents_of(point: PointReader, listing: Listing, identities: Sequence[AgeId
             continue
         file = listed.get(entry.key.decode("utf-8", "replace"))
         if file is None:
-            raise damaged(reference.name, "it holds a file that it does not list")
+            raise damaged(reference.name, "it contains a file that is not in its file list")
         content = _opened(entry.value, identities, point) if listing.recipients else entry.value
         if len(content) != file.size or hashlib.sha256(content).hexdigest() != file.sha256:
-            raise damaged(reference.name, f"`{file.path}` differs from its listing")
+            raise damaged(reference.name, f"`{file.path}` does not match its entry in the file list")
         seen += 1
         yield CompanionFile(file, content)
     if seen != len(listed):
-        raise damaged(reference.name, "it lists files that it does not hold")
+        raise damaged(reference.name, "it lists files that it does not contain")
 
 
 def _reference(point: PointReader) -> RunReference | None:
@@ -183,9 +183,9 @@ def companion_recipients(texts: Sequence[str]) -> AgeRecipients | None:
     for text in texts:
         if not text.startswith("age1"):
             raise errors.RecipientInvalid(
-                "the files of --with-companions can be encrypted only to age keys",
+                "files included with --with-companions can only be encrypted to age keys",
                 why=f"`{text[:60]}` does not begin with `age1`",
-                next_step="give an age public key: `age1...`",
+                next_step="specify an age public key (`age1...`)",
             )
     found = read_recipients(texts, {})
     assert found is None or isinstance(found, AgeRecipients)
@@ -198,11 +198,11 @@ def _opened(sealed: bytes, identities: Sequence[AgeIdentity], point: PointReader
         if content is not None:
             return content
     raise errors.CompanionsSealed(
-        "none of the given identities can decrypt the certificates and other files in this backup",
+        "none of the specified identities can decrypt the control-plane files in this backup",
         where=point.manifest.where,
         next_step=advice(
-            "run `backstay show REPO --at {} --identity FILE` to see which recipients can decrypt these files. Then give the "
-            "private key of one of these recipients with --identity FILE",
+            "run `backstay show REPO --at {} --identity FILE` to see which recipients can decrypt these files. Then "
+            "specify the private key of one of those recipients with --identity FILE",
             point.manifest.id,
         ),
     )

@@ -32,11 +32,11 @@ def extra_backup_warning(repository: Repository, point: Manifest) -> str:
     """What a person who expects last night's backup must know about `point`; empty unless it is an extra backup."""
     if not extra_backups(repository, [point]):
         return ""
-    warning = f"{point.id} is an extra backup; if a deletion has caused it, it may lack what was lost"
+    warning = f"{point.id} is an extra (unscheduled) backup; if it was triggered by a deletion, it may not contain the deleted data"
     earlier = [other for other in read_catalogue(repository).of_cluster(point.cluster) if other.time < point.time]
     if not (regular := regular_backups(repository, earlier)):
         return warning
-    return f"{warning}; `{fragment('--at {}', regular[-1].id)}` is the scheduled or manual backup before it"
+    return f"{warning}; use `{fragment('--at {}', regular[-1].id)}` for the preceding scheduled or manual backup"
 
 
 def tagged_as_extra(repository: Repository) -> frozenset[str]:

@@ -41,11 +41,9 @@ class BaseRule:
         if self.forced:
             return self.forced
         if not timedelta(0) <= now - memory.based_at < self.max_age:  # the age is negative if a clock was ahead
-            return f"the last full backup was made at {memory.based_at:%Y-%m-%d %H:%M} UTC"
+            return f"the last full backup was taken at {memory.based_at:%Y-%m-%d %H:%M} UTC"
         if sum(run.size for run in memory.chain) > self.max_ratio * memory.base.size:
-            return (
-                f"the changes since the last full backup are more than {self.max_ratio:g} times as large as that backup"
-            )
+            return f"the changes since the last full backup exceed {self.max_ratio:g} times its size"
         return ""
 
 
@@ -58,15 +56,15 @@ def swept_since(repository: Repository, memory: WriterMemory) -> str:
     except OvertakenError:
         lost = written_off(repository).manifests
         if any(gap.lineage == memory.lineage and gap.last > memory.sequence for gap in lost):
-            return "the repository was repaired since the last backup"
+            return "the repository has been repaired since the last backup"
         raise
     if any(is_by_hand(manifest.change) for manifest in following):
-        return "somebody has deleted a backup"  # whose files would else stay for as long as the new one
+        return "a backup was deleted manually"  # whose files would else stay for as long as the new one
     declared = {
         name for manifest in following if isinstance(manifest.change, Sweep) for name in manifest.change.deleted
     }
     gone = declared & {run.name for run in _remembered(memory)}
-    return f"maintenance has deleted files of the last backup: {len(gone)}" if gone else ""
+    return f"maintenance has deleted {len(gone)} of the last backup's files" if gone else ""
 
 
 def lost_run(repository: Repository, memory: WriterMemory) -> str:
@@ -77,12 +75,12 @@ def lost_run(repository: Repository, memory: WriterMemory) -> str:
     there = {blob.name: blob.size for folder in folders for blob in repository.store.list(folder)}
     lost = [run for run in wanted if there.get(run.name) != run.size]
     if lost:
-        return f"files of the last backup are missing in the storage: {len(lost)} of {len(wanted)}"
+        return f"{len(lost)} of the last backup's {len(wanted)} files cannot be found in storage"
     reported = repository.damage_reports.read()
     epochs = set(filter(None, map(object_names.slot_epoch, reported)))
     for run in wanted:
         if run.name in reported or (epochs and epoch_of_run(repository, run) in epochs):
-            return "a file of the last backup was found damaged"
+            return "a file in the last backup was found to be corrupt"
     return ""
 
 
@@ -93,7 +91,7 @@ def earlier_key(repository: Repository, memory: WriterMemory, epoch: EpochKey | 
     base_epoch = epoch_of_run(repository, memory.base)
     if base_epoch is None:
         return "the last full backup cannot be read"
-    return "" if base_epoch in (epoch.id, *kept) else "it is the first one with today's key"
+    return "" if base_epoch in (epoch.id, *kept) else "it is the first backup encrypted with today's key"
 
 
 def newest_lineage(repository: Repository, cluster: str, cluster_id: str) -> str:

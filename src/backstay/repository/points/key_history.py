@@ -73,7 +73,7 @@ class KeyHistory:
 
     def _key_needed(self, locked: Manifest) -> errors.BackstayError:
         name = self._key.decode("utf-8", "surrogateescape")
-        return key_needed(self._timeline.repository, locked, f"search for the versions of `{name}`")
+        return key_needed(self._timeline.repository, locked, f"search for versions of `{name}`")
 
     def _first_own(self, reader: PointReader, number: int) -> int:
         """The oldest revision that a backup has and the backup before it lacks."""

@@ -34,7 +34,7 @@ def merged(runs: Iterable[Iterable[StoredRecord]]) -> Iterator[StoredRecord]:
         if previous is not None and previous.main == record.main and previous[:3] == record[:3]:
             if previous != record:
                 raise errors.ChainBroken(
-                    "two files of the repository have different data for the same revision",
+                    "two files in the repository contain different data for the same revision",
                     where=f"revision {record.main}",
                     why="the files may come from different clusters, or from before and after a restore",
                 )

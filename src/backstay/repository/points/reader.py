@@ -68,8 +68,8 @@ class PointReader:
         oldest = max(1, self.facts.compact_revision)
         if revision is not None and not oldest <= revision <= self.newest_revision:
             raise errors.PointNotFound(
-                f"the backup {self.manifest.id} does not contain revision {revision}",
-                why=f"it contains the revisions {oldest} to {self.newest_revision}",
+                f"backup {self.manifest.id} does not contain revision {revision}",
+                why=f"it contains revisions {oldest} to {self.newest_revision}",
             )
 
     def to_restore(self, revision: int) -> PointReader:
@@ -108,7 +108,7 @@ class PointReader:
         )
         if reader.footer.lineage != self.manifest.lineage:
             raise errors.ChainBroken(
-                f"the backup {self.manifest.id} is damaged: its file `{reference.name}` belongs to another series of backups",
+                f"backup {self.manifest.id} is corrupt: its file `{reference.name}` belongs to a different backup chain",
                 where=self.manifest.where,
             )
         return reader
@@ -157,7 +157,7 @@ class PointReader:
             reader = self.run(reference)
             if reader.plain_sha256() != self.facts.entries_digest:
                 raise self._unproven(
-                    "the checksum of the users, leases and other data beside the keys differs from the stored checksum"
+                    "the checksum of the users, leases and other metadata does not match the stored checksum"
                 )
             yield from reader.entries()
 
@@ -185,12 +185,10 @@ class PointReader:
             if footer.start < at or (is_base and footer.start) or is_base != (footer.kind is ObjectClass.BASE):
                 raise self._unproven(f"`{reader.name}` begins at revision {footer.start}, not {at}")
             if footer.before != state:
-                raise self._unproven(f"`{reader.name}` does not continue the file before it")
+                raise self._unproven(f"`{reader.name}` does not continue from the previous file")
             at, state = footer.end, footer.after
         if at > self.facts.revision or state != self.facts.state_digest:
-            raise self._unproven(
-                f"its files end at revision {at}, and do not match the checksum that was stored with the backup"
-            )
+            raise self._unproven(f"its files end at revision {at} and do not match the checksum stored with the backup")
 
     def _proven(
         self, records: Iterable[StoredRecord], wanted: str, what: str, *, with_tombstones: bool = True
@@ -206,7 +204,7 @@ class PointReader:
         """Raise `PointUnproven` unless each revision above the compact revision has a record. `found` of them have one."""
         floor = max(self.facts.compact_revision, 1)
         if (missing := self.facts.revision - floor - found) > 0:
-            raise self._unproven(f"number of revisions that are missing after revision {floor}: {missing}")
+            raise self._unproven(f"revisions missing after revision {floor}: {missing}")
 
     def require_digest(self, found: str, *, is_state: bool = False) -> None:
         """Raise `PointUnproven` unless `found` is the digest of `everything`, or with `is_state` that of `state`."""
@@ -217,13 +215,11 @@ class PointReader:
 
     def _require(self, found: str, wanted: str, what: str) -> None:
         if found != wanted:
-            raise self._unproven(
-                f"the checksum of the {what} differs from the checksum that was stored with the backup"
-            )
+            raise self._unproven(f"the checksum of the {what} does not match the checksum stored with the backup")
 
     def _unproven(self, why: str) -> errors.BackstayError:
         return errors.PointUnproven(
-            f"the backup {self.manifest.id} cannot be read completely", where=self.manifest.where, why=why
+            f"backup {self.manifest.id} cannot be read in full", where=self.manifest.where, why=why
         )
 
 

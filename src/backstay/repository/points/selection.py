@@ -53,9 +53,7 @@ _REVISION = re.compile(r"[0-9]{1,19}")
 _SECONDS = range(1_420_070_400, 2_000_000_000)
 """A number in this range may be a time in seconds since 1970, from the years 2015 to 2033."""
 _SHOWN = 3
-_BACK_UP = (
-    "run `backstay backup` on the host that keeps the archive, because this host may still have the missing changes"
-)
+_BACK_UP = "run `backstay backup` on the archiving host, which may still have the missing changes"
 _SOON = timedelta(seconds=30)
 _MOST_OFFSET = timedelta(hours=14)
 """No time zone is further ahead of UTC."""
@@ -79,7 +77,8 @@ def choose(
     """
     if not points:
         raise errors.PointNotFound(
-            "the repository has no backups yet", next_step=advice("make a backup with `backstay backup REPO`")
+            "the repository does not contain any backups yet",
+            next_step=advice("take a backup with `backstay backup REPO`"),
         )
     timeline = (timeline or Timeline(repository, points)) if within_history else None
     wanted, now = wanted.strip(), now or SystemClock().now()
@@ -128,7 +127,7 @@ def newest_of(timeline: Timeline, *, accepts_older: bool) -> Newest:
         if readable is None:
             raise
     earlier = Timeline(timeline.repository, timeline.points[: timeline.points.index(readable) + 1])
-    return Newest(earlier.newest().state, key_needed(timeline.repository, current[-1], "read the newest backup"))
+    return Newest(earlier.newest().state, key_needed(timeline.repository, current[-1], "read the latest backup"))
 
 
 def choose_point(repository: Repository, points: Sequence[Manifest], wanted: str) -> Manifest:
@@ -146,7 +145,9 @@ def _named(
         if locked is not None and readable_facts(repository, point) is not None:
             raise key_needed(repository, locked, f"look for the tag `{wanted}` in newer backups", at=point.id)
         if locked is not None:  # the command needs no key for `point`, or asks for one anyway
-            repository.warn(f"backups after {point.id} may have the tag `{wanted}` too; no available key decrypts them")
+            repository.warn(
+                f"backups after {point.id} may also be tagged `{wanted}`, but none of the available keys can decrypt them"
+            )
         return State(point)
     span = _span(wanted, lambda text: read_relative(text, now))
     if _ID.fullmatch(wanted) and (span is None or any(point.lineage.startswith(wanted) for point in points)):
@@ -157,17 +158,17 @@ def _named(
         return _at_time(repository, points, named, span, timeline, now)
     if similar := difflib.get_close_matches(wanted.lower(), _WORDS, n=1, cutoff=0.8):
         raise errors.Usage(
-            f"no {'' if locked is None else 'readable '}backup has the name `{wanted}`",
+            f"there is no {'' if locked is None else 'readable '}backup named `{wanted}`",
             next_step=f"did you mean `{similar[0]}`?"
             + ("" if locked is None else " If it is a tag, add --identity FILE"),
         )
     if locked is not None:
         raise key_needed(repository, locked, f"look for the tag `{wanted}`")
     raise errors.Usage(
-        f"no backup has the name `{wanted}`",
+        f"there is no backup named `{wanted}`",
         next_step=advice(
-            "write `latest`, `latest~1` for the second newest backup, a tag or an id from "
-            "`backstay list REPO`, a revision, `yesterday`, or a time such as 2026-11-25T00:10"
+            "specify `latest`, `latest~1` for the backup before it, a tag or ID from `backstay list REPO`, a "
+            "revision, `yesterday`, or a time such as 2026-11-25T00:10"
         ),
     )
 
@@ -176,8 +177,8 @@ def _earlier(points: Sequence[Manifest], count: int) -> State:
     """The point `count` points before the newest."""
     if count >= len(points):
         raise errors.PointNotFound(
-            f"the repository has only {len(points)} {'backup' if len(points) == 1 else 'backups'}",
-            why=f"`latest~{count}` needs at least {count + 1} backups",
+            f"the repository contains only {len(points)} {'backup' if len(points) == 1 else 'backups'}",
+            why=f"`latest~{count}` requires at least {count + 1} backups",
         )
     return State(points[-1 - count])
 
@@ -187,9 +188,9 @@ def _of_one_cluster(points: Sequence[Manifest]) -> Sequence[Manifest]:
     clusters = sorted({point.cluster for point in points})
     if len(clusters) > 1:
         raise errors.Usage(
-            f"the repository has backups of {len(clusters)} clusters, so you must choose a cluster",
+            f"the repository contains backups of {len(clusters)} clusters, so you must select one",
             why=", ".join(clusters[:_MOST_NAMED]),
-            next_step="add --cluster NAME, or give the id of a backup",
+            next_step="add --cluster NAME, or specify a backup ID",
         )
     return points
 
@@ -221,7 +222,7 @@ def _is_above_all(repository: Repository, points: Sequence[Manifest], number: in
         return False
     later = [point for point in locked if not readable or point.time > readable[-1].time]
     if (other := later[-1] if later else of_other_history(readable, locked, readable[-1])) is not None:
-        raise key_needed(repository, other, f"tell whether {number} is a revision or a day")
+        raise key_needed(repository, other, f"determine whether {number} is a revision or a date")
     return True
 
 
@@ -241,7 +242,7 @@ def _with_id(points: Sequence[Manifest], wanted: str) -> list[Manifest]:
     if len({manifest.lineage for manifest in fitting}) == 1:
         return fitting
     raise _not_found(
-        f"`{wanted}` matches several backups" if fitting else f"no backup has the id `{wanted}`",
+        f"`{wanted}` matches several backups" if fitting else f"there is no backup with the ID `{wanted}`",
         (fitting or points)[-3:],
     )
 
@@ -250,7 +251,7 @@ def _one_with_id(points: Sequence[Manifest], wanted: str) -> Manifest:
     """The only point whose id begins with `wanted`. The whole id of a lineage means its newest point."""
     *older, newest = fitting = _with_id(points, wanted)
     if older and wanted != newest.lineage:
-        step = f"write the whole id, such as `{newest.id}` for the newest of them"
+        step = f"specify the full ID, such as `{newest.id}` for the most recent match"
         raise _not_found(f"`{wanted}` matches {len(fitting)} backups", fitting[-_SHOWN:], step)
     return newest
 
@@ -283,9 +284,12 @@ def _at_time(
     width = span.length
     step = ""
     if begin > now + _MOST_OFFSET:
-        step = "this time is in the future: check the date"
+        step = "this time is in the future; check the date"
     elif begin > now:
-        step = f"a time without an offset is in UTC, where it is now {now:%H:%M}; for a local time, add the offset, as in +02:00"
+        step = (
+            f"times without an offset are interpreted as UTC (currently {now:%H:%M}); for local time, add an offset "
+            "such as +02:00"
+        )
     fitting = [point for point in points if span.admits(point.time)]
     if span.is_day:  # people go back a day to undo the very accident that has caused an extra backup
         fitting = regular_backups(repository, fitting) or fitting
@@ -299,8 +303,8 @@ def _at_time(
     ]
     if not step:
         side = "last backup before" if around[0].time < begin else "first backup after"
-        step = f"for the {side} this time, write `{fragment('--at {}', around[0].id)}`"
-    raise _not_found(f"there is no backup {'of' if width else 'before'} {wanted}", around, step)
+        step = f"for the {side} this time, use `{fragment('--at {}', around[0].id)}`"
+    raise _not_found(f"there is no backup {'from' if width else 'before'} {wanted}", around, step)
 
 
 def _in_archive(
@@ -313,12 +317,12 @@ def _in_archive(
     noted = max((second for second in timeline.seconds if second <= last), default=None)
     known = [point.time for point in timeline.points if point.time.timestamp() < last + 1]
     if known and (locked := timeline.locked_after(max(*known, time_of(noted or 0)))) is not None:
-        raise key_needed(timeline.repository, locked, f"read the archive at {wanted}")
+        raise key_needed(timeline.repository, locked, f"read the change archive at {wanted}")
     if span.begin <= now and not span.is_day and (sample := _last_sample(timeline, last, noted)) is not None:
         seen = sample.time or sample.point.time
         if not span.names(seen):
             timeline.repository.warn(
-                f"the last known moment before {wanted} is {moment_text(seen, now, seconds=True)} UTC"
+                f"the latest known restore point before {wanted} is {moment_text(seen, now, seconds=True)} UTC"
             )
         return sample
     since = span.begin if span.length else None if backup is None else backup.time
@@ -333,10 +337,10 @@ def _in_archive(
     near = [f"{time:%Y-%m-%dT%H:%M:%S}Z" for time in (before, after) if time is not None]
     problem = _problem_text(timeline)
     if not step and not problem and after is None and span.begin <= now <= span.begin + _SOON:
-        step = "wait ten seconds and try again: the newest changes are still on their way into the archive"
+        step = "wait ten seconds and try again; the latest changes are still being archived"
     other_time = f"choose one of these times: `{fragment('--at {}', near[0])}`"
     raise errors.PointNotFound(
-        f"neither a backup nor the archive covers the time {wanted}",
+        f"{wanted} is not covered by any backup or by the change archive",
         why=f"nearest: {', '.join(near)}{problem}",
         next_step=step or (f"{other_time}; or {_BACK_UP}" if problem else other_time),
     )
@@ -371,7 +375,7 @@ def _in_branch(timeline: Timeline | None, points: Sequence[Manifest], revision: 
     if timeline is not None and timeline.missing_key is not None:
         raise timeline.missing_key
     raise errors.PointNotFound(
-        f"the archive has no branch `{file_id}` that contains revision {revision}",
+        f"the change archive does not have a branch `{file_id}` that contains revision {revision}",
         next_step=advice("list the branches with `backstay list REPO --archive`"),
     )
 
@@ -381,7 +385,8 @@ def _require_unambiguous(found: Sequence[State], revision: int) -> None:
     if len({state.point.id for state in found}) < len(found):
         addresses = (fragment("--at {}", state.address(names_file=True)) for state in found)
         raise errors.Usage(
-            f"revision {revision} is ambiguous, because the archive is forked and its branches contain different changes",
+            f"revision {revision} is ambiguous because the change archive has forked and its branches contain "
+            "different changes",
             next_step="specify one of them: " + " or ".join(f"`{address}`" for address in addresses),
         )
     if len(found) > 1:
@@ -389,7 +394,7 @@ def _require_unambiguous(found: Sequence[State], revision: int) -> None:
         raise errors.PointNotFound(
             f"revision {revision} is ambiguous: it occurs more than once in the repository, for example before and after a restore",
             why=several,
-            next_step=f"write the id of a backup and the revision, for example {found[-1].point.id}@{revision}",
+            next_step=f"specify both the backup ID and the revision, for example {found[-1].point.id}@{revision}",
         )
 
 
@@ -421,12 +426,12 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     step = _BACK_UP if problem else ""
     if revision in _SECONDS:
         meant = f"before {time_of(revision + 1):%Y-%m-%dT%H:%M:%S}Z"  # needs no backup in this very second
-        step = f"if this number is a time in seconds, write `{fragment('--at {}', meant)}`"
+        step = f"if this number is a Unix timestamp, use `{fragment('--at {}', meant)}`"
     raise errors.PointNotFound(
-        f"there is no backup of revision {revision}", why=f"nearest: {near}{problem}", next_step=step
+        f"no backup contains revision {revision}", why=f"nearest: {near}{problem}", next_step=step
     )
 
 
 def _not_found(what: str, near: Sequence[Manifest], next_step: str = "") -> errors.BackstayError:
-    nearest = ", ".join(f"{manifest.id} of {manifest.time:%Y-%m-%dT%H:%M:%S}Z" for manifest in near)
+    nearest = ", ".join(f"{manifest.id} from {manifest.time:%Y-%m-%dT%H:%M:%S}Z" for manifest in near)
     return errors.PointNotFound(what, why=f"nearest: {nearest}", next_step=next_step)

@@ -62,11 +62,11 @@ def back_up(
         except OvertakenError as problem:
             why = str(problem)
     raise errors.CommitLost(
-        "the new backup could not be added to the list of backups",
+        "the new backup could not be added to the chain of backups",
         where=repository.store.location,
         why=why,
         next_step=advice(
-            "run the command again; if the error comes back, run `backstay check REPO` to see what is damaged"
+            "run the command again; if the error persists, run `backstay check REPO` to check for corruption"
         ),
     )
 
@@ -79,7 +79,7 @@ def _back_up(
     memory: WriterMemory | None,
     writer: Writer,
 ) -> CommittedPoint:
-    reason, parent, swept = "this host has no record of an earlier backup", None, ""
+    reason, parent, swept = "this host has no record of a previous backup", None, ""
     lineage = draft.lineage if memory is None else memory.lineage
     if not lineage:
         lineage = newest_lineage(repository, draft.cluster, draft.cluster_id) or _new_lineage(draft, writer)
@@ -95,7 +95,7 @@ def _back_up(
         try:
             return _make(repository, source, classification, draft, LineageTip(lineage, since), memory, writer, reason)
         except HistoryDiffersError as problem:
-            reason = f"the history differs: {problem}"
+            reason = f"etcd's history has diverged: {problem}"
             lineage = draft.next_lineage or _new_lineage(draft, writer)
             since = head_number(repository, lineage) if draft.next_lineage else 0
             parent = None if since else Parent(memory.lineage, memory.sequence)
@@ -126,7 +126,8 @@ def _make(
     vanished = _vanished(memory, source, classification) if memory is not None else ()
     if len(vanished) > _MOST_VANISHED:
         reason = (
-            reason or f"{len(vanished)} keys were deleted since the last backup, and their deletions were compacted"
+            reason
+            or f"{len(vanished)} keys have been deleted since the last backup and the deletions were already compacted"
         )
     archived = None if memory is None else draft.archived(memory, source.revision)
     with NewRuns(repository, source, classification, tip.lineage, writer, archived) as new:
@@ -185,7 +186,7 @@ def _vanished(
 ) -> tuple[tuple[int, int], ...]:
     """The records of the remembered point that are gone. Raises `HistoryDiffersError` if the source does not continue the point."""
     if source.revision < memory.revision:
-        raise HistoryDiffersError(f"the revision of the cluster went back from {memory.revision} to {source.revision}")
+        raise HistoryDiffersError(f"the cluster revision decreased from {memory.revision} to {source.revision}")
     return vanished_since(memory.index, memory.revision, classification.index, source.compact_revision)
 
 
@@ -240,4 +241,4 @@ def _require_runs(repository: Repository, runs: tuple[RunReference, ...], tip: L
 def _refuse_swept(runs: frozenset[str], manifest: Manifest) -> None:
     """Raise `OvertakenError` if `manifest` is a sweep that deleted any of `runs`."""
     if isinstance(manifest.change, Sweep) and (gone := runs.intersection(manifest.change.deleted)):
-        raise OvertakenError(f"maintenance has deleted files that the new backup needs (deleted: {len(gone)})")
+        raise OvertakenError(f"maintenance has deleted {len(gone)} of the files that the new backup depends on")

@@ -110,11 +110,11 @@ def decode_memory(data: bytes | BinaryIO, where: str) -> WriterMemory:
         with open_packed(data) as content:
             fields = Fields(parse_object(content.readline(_LONGEST_LINE).removesuffix(b"\n"), where), where)
             if fields.number("version") != _VERSION:
-                raise ValueError("another release of backstay wrote the file")
+                raise ValueError("the file was written by a different version of backstay")
             count = fields.number("count", highest=_MOST_RECORDS)
             arrays = [_read_numbers(content, count) for _ in range(4)]
             if content.read(1):
-                raise ValueError("the file has extra bytes at its end")
+                raise ValueError("the file contains trailing data")
         memory = WriterMemory(
             fields.text("repository", object_names.REPOSITORY),
             fields.text("cluster"),
@@ -185,16 +185,15 @@ def vanished_since(
                 position += 1
             if position == count or mains[position] != main or marks[position] != mark:
                 raise HistoryDiffersError(
-                    f"the last backup lacks a change of revision {main}, "
-                    f"although the backup goes up to revision {revision}"
+                    f"the last backup is missing a change from revision {main}, even though it extends to revision {revision}"
                 )
             if digests[position] != now.digests[at]:
-                raise HistoryDiffersError(f"revision {main} has different data than in the last backup")
+                raise HistoryDiffersError(f"the data at revision {main} differs from the last backup")
             position += 1
     dropped.extend(range(position, count))
     if dropped and mains[dropped[-1]] > compact_revision:
         raise HistoryDiffersError(
-            f"the cluster no longer has revision {mains[dropped[-1]]}, although this revision was not compacted"
+            f"the cluster no longer has revision {mains[dropped[-1]]}, even though it was not compacted"
         )
     if not dropped:
         return ()
@@ -215,10 +214,10 @@ def vanished_since(
 
 def _unreadable(where: str, problem: Exception) -> errors.BackstayError:
     return errors.StateUnusable(
-        "cannot read the file in which this host remembers its last backup",
+        "cannot read the state file that describes this host's last backup",
         where=where,
         why=str(problem),
-        next_step="move the file to another directory: the next backup then stores all data again",
+        next_step="move the file to another directory; the next backup will then be a full backup",
     )
 
 

@@ -130,5 +130,5 @@ def decode_entry(fields: Fields) -> Entry:
     """The reverse of `encode_entry`. Raises `ObjectDamaged`, `RepositoryNewer`."""
     entry = decode_fields(Entry, fields)
     if (entry.milliseconds or 0) > LONGEST_DURATION:
-        raise damaged(fields.where, "its field `milliseconds` has an invalid value")
+        raise damaged(fields.where, "the `milliseconds` field has an invalid value")
     return entry

@@ -89,7 +89,7 @@ def append(repository: Repository, cluster: str, entries: Iterable[Entry], key: 
 def _append(repository: Repository, cluster: str, entries: Iterable[Mapping[str, Any]], key: SigningKey) -> None:
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None:
-        raise errors.SigningKeyInvalid("the repository does not trust the signing key of this host")
+        raise errors.SigningKeyInvalid("the repository does not trust this host's signing key")
     files = _list(repository, _directory(cluster))
     own = [{"host": writer.label, **entry} for entry in entries]
     number = files[-1].number + 1 if files else 1
@@ -100,7 +100,7 @@ def _append(repository: Repository, cluster: str, entries: Iterable[Mapping[str,
                 break
             files.append(merged)
     except errors.BackstayError as problem:  # the entries are stored, and the next host merges them
-        _log.info("the record was not merged: %s", problem)
+        _log.info("failed to merge the audit record: %s", problem)
 
 
 def read_record(repository: Repository, cluster: str) -> Record:
@@ -243,19 +243,19 @@ def _read(repository: Repository, file: _File) -> _Segment | None:
         document = read_document(repository.fetch(name), name)
         writer = repository.trust.writer(document.key)
         if writer is None:
-            raise damaged(name, "it is not signed by a host of this repository")
+            raise damaged(name, "it is not signed by one of this repository's hosts")
         fields = open_document(document.fields, _DOCUMENT, name, repository.id)
         cluster = fields.text("cluster")
         signed_name = _directory(cluster), fields.number("number"), fields.number("level")
         if signed_name != (file.directory, file.number, file.level):
-            raise damaged(name, "it was signed under another name")
+            raise damaged(name, "it was signed under a different name")
         entries = tuple(map(_decode_stored, fields.objects("entries")))
         covers = fields.texts("covers", _FILE)
         fields.finish()
     except DAMAGE as problem:
         if isinstance(problem, errors.RepositoryNewer) and writer is not None and writer.revoked is None:
             raise
-        _log.info("a segment of the record is ignored: %s", problem)
+        _log.info("ignoring a segment of the audit record: %s", problem)
         return None
     if writer.revoked is not None:
         end = _time_of_revocation(repository, writer.key)

@@ -258,7 +258,7 @@ def _open(repository: Repository, where: str, data: bytes, kind: str, *, is_hold
     writer = repository.trust.writer(document.key)
     if writer is None or not (writer.maintains or is_hold):
         raise errors.SignatureWrong(
-            f"`{where}` is not signed by a host that is allowed to write this file", where=where
+            f"`{where}` is not signed by a host that is authorised to write this file", where=where
         )
     return open_document(document.fields, kind, where, repository.id), writer.label
 
@@ -267,7 +267,7 @@ def _own_id(fields: Fields, name: str) -> str:
     """The id, which must match the name of the object. Otherwise a release could be copied to another hold."""
     if fields.text("id") != name:
         raise errors.SignatureWrong(
-            f"`{fields.where}` was signed under a different file name: somebody has copied or moved it here",
+            f"`{fields.where}` was signed under a different file name, so it has been copied or moved here",
             where=fields.where,
         )
     return name
@@ -288,12 +288,12 @@ def _require_trusted(repository: Repository, key: SigningKey, *, maintains: bool
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None or (maintains and not writer.maintains):
         raise errors.SigningKeyInvalid(
-            "this host is not allowed to change which backups are protected from deletion",
+            "this host is not authorised to change which backups are protected from deletion",
             where=repository.store.location,
-            why=f"the key of this host is {key.public}",
+            why=f"this host's key is {key.public}",
             next_step=advice(
-                "run the command on a host that may delete backups; `backstay maintainers REPO` shows `maintains` "
-                "beside such hosts"
+                "run the command on a host that is authorised to delete backups; these hosts are marked `maintains` "
+                "in the output of `backstay maintainers REPO`"
             ),
         )
     return writer.label

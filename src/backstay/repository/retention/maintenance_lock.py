@@ -72,11 +72,11 @@ class MaintenanceLease:
         state = lease_state(self._store)
         if state.number != self.number or state.ended:
             raise errors.LeaseLost(
-                f"this host lost its lock on the repository (maintenance lease {self.number}), so the command stopped",
+                f"the command was aborted because this host lost its repository lock (maintenance lease {self.number})",
                 where=self._store.location,
-                why="somebody removed the lock with `backstay retention break-lease`"
+                why="the lock was removed with `backstay retention break-lease`"
                 if state.ended == "broken"
-                else f"another host took the lock (maintenance lease {state.number})",
+                else f"another host acquired the lock (maintenance lease {state.number})",
             )
         now = self._clock.now()
         if now - self._renewed >= RENEWED_AFTER or now < self._renewed:
@@ -131,18 +131,18 @@ def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
     state = lease_state(store)
     if state.number != number or state.ended:
         why = (
-            f"the newest lock has the number {state.number}"
+            f"the most recent lock is number {state.number}"
             if state.number
-            else "no host has ever locked this repository"
+            else "this repository has never been locked"
         )
-        why += ", and was already removed" if state.ended else ""
+        why += ", which has already been released" if state.ended else ""
         raise errors.LeaseLost(
-            f"the repository has no maintenance lock with the number {number}",
+            f"maintenance lock {number} is not held on this repository",
             where=store.location,
             why=why,
-            next_step="nothing to do: the repository is not locked"
+            next_step="no action is needed because the repository is not locked"
             if state.ended or not state.number
-            else f"to remove the current lock, give the number {state.number}",
+            else f"to remove the current lock, specify number {state.number}",
         )
     put_once(store, _name(number, "broken"), _content(now))
 
@@ -150,11 +150,11 @@ def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
 def _held(store: BlobStore, number: int) -> errors.BackstayError:
     end = suggest(OWN, "backstay retention break-lease {} {}", store.location, number)
     return errors.LeaseHeld(
-        f"another process has locked the repository (maintenance lease {number}) to delete old backups or merge "
-        "their files",
+        f"another process has locked the repository (maintenance lease {number}) to prune old backups or merge their "
+        "data files",
         where=store.location,
-        next_step="wait a minute and try again. If you cannot wait, stop the work of that process: remove the lock with "
-        f"`{end}`",
+        next_step=f"wait a minute and try again. If you cannot wait, remove the lock with `{end}`, which aborts the "
+        "other process's work",
     )
 
 

@@ -122,7 +122,7 @@ def explaining_sweeps(repository: Repository) -> Iterator[None]:
         if not _is_swept(repository, problem.what):
             raise
         raise errors.SweptMeanwhile(
-            "the cleanup of expired backups deleted a file of the repository while this command needed it",
+            "a file that this command needed was deleted while expired backups were being pruned",
             where=repository.store.location,
             why=problem.what,
         ) from problem
@@ -160,7 +160,7 @@ def _require_there(repository: Repository, manifest: Manifest, since: int) -> No
         # A damaged chain does not prove a sweep. The damage was reported when the user chose the point.
     if is_swept:
         raise errors.PointNotFound(
-            f"the cleanup of expired backups deleted the backup {manifest.id} while this command was running",
+            f"backup {manifest.id} had expired and was pruned while this command was running",
             where=repository.store.location,
         )
 

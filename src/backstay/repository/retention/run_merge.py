@@ -98,8 +98,8 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
         follows = before is None or (footer.start >= before.end and footer.before == before.after)
         if footer.lineage != lineage or not follows:
             raise errors.ChainBroken(
-                f"the data files of consecutive backups cannot be merged: `{reader.name}` does not begin where the previous "
-                "file ends",
+                f"cannot merge the data files of consecutive backups: `{reader.name}` does not begin where the "
+                "previous file ends",
                 where=reader.name,
             )
         before = footer
@@ -115,10 +115,10 @@ def prove_row(
     the floor. Raises the errors of reading too.
     """
     if {original.kind for original in runs} - {ObjectClass.STATE, ObjectClass.MERGED}:
-        raise _unproven(runs, run, "it replaces data files of a kind that cannot be merged")
+        raise _unproven(runs, run, "it replaces data files of a type that cannot be merged")
     wanted, found = _follow(repository, lineage, runs), _follow(repository, lineage, [run])
     if _ends(wanted) != _ends(found):
-        raise _unproven(runs, run, "it begins or ends at another revision or state")
+        raise _unproven(runs, run, "it begins or ends at a different revision or state")
     expected = _digests(merge.merged(reader.records() for reader in wanted), floor)
     if expected != _digests((record for reader in found for record in reader.records()), floor):
         raise _unproven(runs, run, "its records differ")
@@ -126,10 +126,10 @@ def prove_row(
 
 def _unproven(runs: Sequence[RunReference], run: RunReference, why: str) -> errors.BackstayError:
     return errors.PointUnproven(
-        f"{len(runs)} data files of backups were merged into one file, but that file does not have the same data",
+        f"{len(runs)} backup data files were merged, but the merged file does not match the originals",
         where=run.name,
         why=why,
-        next_step="report a bug in backstay; no backup is lost, because the original files still exist",
+        next_step="report this as a bug in backstay; no backups were lost, because the original files still exist",
     )
 
 

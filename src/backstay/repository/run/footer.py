@@ -61,7 +61,7 @@ def decode_footer(content: bytes, kind: ObjectClass, where: str) -> Footer:
     """The footer in the last frame of a run of class `kind`. Raises `ObjectDamaged`, `RepositoryNewer`."""
     fields = Fields(parse_object(unpack(content, where), where), where)
     if fields.text("class") != kind.label:
-        raise damaged(where, "its footer names another class")
+        raise damaged(where, "its footer specifies a different file class")
     footer = Footer(
         kind,
         fields.text("lineage", object_names.LINEAGE),
@@ -75,24 +75,24 @@ def decode_footer(content: bytes, kind: ObjectClass, where: str) -> Footer:
     )
     fields.finish()
     if footer.count != sum(frame.items for frame in footer.frames):
-        raise damaged(where, "its footer has a different number of records than its frames")
+        raise damaged(where, "the record count in its footer does not match its frames")
     return footer
 
 
 def _pair(values: Any, where: str) -> tuple[int, int]:
     if not isinstance(values, list) or len(values) != 2 or not all(_is_number(value) for value in values):
-        raise damaged(where, "a vanished record has no revision")
+        raise damaged(where, "the record of a removed key is missing its revision")
     return values[0], values[1]
 
 
 def _frame(values: Any, where: str) -> FrameIndex:
     if not isinstance(values, list) or len(values) != 7 or not all(_is_number(value) for value in values[:6]):
-        raise damaged(where, "its index of frames cannot be read")
+        raise damaged(where, "its frame index cannot be read")
     try:
         offset, length, unpacked, items, lowest, highest = values[:6]
         frame = FrameIndex(offset, length, unpacked, items, lowest, highest, bytes.fromhex(values[6]))
     except TypeError, ValueError:
-        raise damaged(where, "its index of frames names no first key") from None
+        raise damaged(where, "its frame index is missing the first key") from None
     if frame.unpacked > LARGEST_CONTENT:
         raise damaged(where, f"a frame of {frame.unpacked} bytes is too large")
     return frame

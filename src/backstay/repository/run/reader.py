@@ -94,7 +94,7 @@ class RunReader:
         self._head = self._fetch(0, HEADER_SIZE)
         header = decode_header(self._head, name)
         if header.kind is not kind:
-            raise damaged(name, f"it is of class {header.kind.label}, not {kind.label}")
+            raise damaged(name, f"its file class is {header.kind.label}, expected {kind.label}")
         tail_at = max(HEADER_SIZE, size - _TAIL_BYTES)
         tail = self._fetch(tail_at, size - tail_at)
         trailer = decode_trailer(tail[-TRAILER_SIZE:], size, name)
@@ -290,7 +290,7 @@ class RunReader:
         count = 0
         for record in decode_rows(content, self.name):
             if (position := record[:3]) <= previous:
-                raise damaged(self.name, "its records are not in order")
+                raise damaged(self.name, "its records are out of order")
             previous = position
             count += 1
             yield record
@@ -311,7 +311,7 @@ class RunReader:
     @_reports_damage
     def _check_name(self, sha256: str) -> None:
         if sha256 != object_names.run_sha256(self.name):
-            raise damaged(self.name, "its SHA-256 is not the one in its name")
+            raise damaged(self.name, "its SHA-256 checksum does not match its file name")
 
     def _windows(self, start: int, stop: int) -> Iterator[_Window]:
         """Fetch the frames from `start` up to but excluding `stop`, in windows of limited size."""
@@ -337,7 +337,7 @@ class RunReader:
         sealed = window.sealed[at + LENGTH_SIZE : at + LENGTH_SIZE + frame.length]
         content = unpack(self._seal.open(number, sealed), self.name)
         if len(content) != frame.unpacked:
-            raise damaged(self.name, f"frame {number} has a different size than its index says")
+            raise damaged(self.name, f"the size of frame {number} does not match the index")
         return content
 
     @_reports_damage
@@ -345,7 +345,7 @@ class RunReader:
         if self._whole is not None:
             data = self._whole[offset : offset + length]
             if len(data) != length:
-                raise damaged(self.name, f"it ends before byte {offset + length}")
+                raise damaged(self.name, f"it is truncated before byte {offset + length}")
             return data
         try:
             with closing(self._store.get(self.name, offset=offset, length=length)) as chunks:
@@ -353,7 +353,7 @@ class RunReader:
         except errors.BlobNotFound as problem:
             raise missing(self.name, self._store) from problem
         if len(data) != length:
-            raise damaged(self.name, f"it ends before byte {offset + length}")
+            raise damaged(self.name, f"it is truncated before byte {offset + length}")
         return data
 
     def _check_frames(self, number: int) -> None:
@@ -361,21 +361,21 @@ class RunReader:
         at = HEADER_SIZE
         for frame in self.footer.frames:
             if frame.offset != at:
-                raise damaged(self.name, "its index of frames has a gap")
+                raise damaged(self.name, "its frame index has a gap")
             at = _end(frame)
         if at != self._end or number != len(self.footer.frames):
-            raise damaged(self.name, "its index of frames does not end where the footer begins")
+            raise damaged(self.name, "its frame index does not end where the footer begins")
 
     def _is_notes(self, frame: FrameIndex) -> bool:
         return self._has_notes and frame is self.footer.frames[-1]
 
     def _check_length(self, prefix: bytes, length: int) -> None:
         if int.from_bytes(prefix, "big") != length:
-            raise damaged(self.name, "a frame has a different length than its index says")
+            raise damaged(self.name, "the length of a frame does not match the index")
 
     def _check_count(self, frame: FrameIndex, count: int) -> None:
         if count != frame.items:
-            raise damaged(self.name, "a frame has a different number of records than its index says")
+            raise damaged(self.name, "the record count of a frame does not match the index")
 
 
 class MemoryRun(RunReader):
@@ -415,7 +415,7 @@ class MemoryRun(RunReader):
 
 def missing(name: str, store: BlobStore) -> errors.BackstayError:
     """The error for a missing object."""
-    return errors.ObjectMissing(f"`{name}` is not in the repository", where=store.location)
+    return errors.ObjectMissing(f"`{name}` is missing from the repository", where=store.location)
 
 
 def _end(frame: FrameIndex) -> int:

@@ -85,7 +85,7 @@ def decode_rows(content: bytes, where: str) -> Iterator[StoredRecord]:
         flags = content[at]
         at += 1
         if flags > _KNOWN:
-            raise damaged(where, f"a record has the flags {flags}")
+            raise damaged(where, f"a record has invalid flags ({flags})")
         main = sub = -1
         if flags & _MAIN:
             main, at = _read_varint(content, at, where)
@@ -113,7 +113,7 @@ def decode_rows(content: bytes, where: str) -> Iterator[StoredRecord]:
             if main < 0:
                 main = _implied_main(rest)
         if not 0 <= main <= mvcc.MAX_REVISION or sub > mvcc.MAX_REVISION:
-            raise damaged(where, "a record has no revision")
+            raise damaged(where, "a record is missing its revision")
         yield StoredRecord(key, main, max(sub, 0), bool(flags & _TOMBSTONE), value)
 
 
@@ -168,4 +168,4 @@ def _read_varint(content: bytes, at: int, where: str) -> tuple[int, int]:
         if byte < 0x80:
             return number, offset + 1
         shift += 7
-    raise damaged(where, "a number is cut short or too large")
+    raise damaged(where, "a varint is truncated or too large")

@@ -92,5 +92,5 @@ def _decode(fields: Fields, _: str) -> _Confirmation:
     writer, revoked, time = fields.text("writer", object_names.SHA256), fields.mapping("revoked"), fields.time("time")
     batches = fields.list("batches")
     if not all(isinstance(sha256, str) for sha256 in batches):
-        raise damaged(fields.where, "its field `batches` has an invalid value")
+        raise damaged(fields.where, "the `batches` field has an invalid value")
     return _Confirmation(writer, revoked, time, frozenset(batches))

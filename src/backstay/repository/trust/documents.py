@@ -118,8 +118,8 @@ def require_label(label: str) -> str:
     """Return `label`, or raise `Usage` if it is not a valid label of a writer or recipient."""
     if not _LABEL.fullmatch(label):
         raise errors.Usage(
-            f"`{label[:_LONGEST_LABEL]}` cannot be the name of a host or recipient",
-            why=f"a name has 1 to {_LONGEST_LABEL} characters, and no control characters",
+            f"`{label[:_LONGEST_LABEL]}` is not a valid host or recipient name",
+            why=f"a name must be 1 to {_LONGEST_LABEL} characters long and must not contain control characters",
         )
     return label
 
@@ -159,8 +159,8 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
         fields.format = FORMAT_1
     if fields.number("number") != number or fields.text("previous", f"({object_names.SHA256})?") != previous:
         raise errors.ChainBroken(
-            f"`{where}` (a version of the list of trusted hosts) has a wrong version number, or a wrong hash of the previous "
-            "version",
+            f"`{where}` (a version of the list of trusted hosts) has an incorrect version number or does not match "
+            "the hash of the previous version",
             where=where,
             next_step="find out who can write to the storage, and use another copy of the repository",
         )
@@ -184,7 +184,7 @@ def require_description(trust: Trust, description: bytes) -> None:
     """Raise `SignatureWrong` if `trust` names another description."""
     if trust.root and trust.description != hashlib.sha256(description).hexdigest():
         raise errors.SignatureWrong(
-            f"`{object_names.DESCRIPTION}` was changed after the recovery kit was replaced",
+            f"`{object_names.DESCRIPTION}` was modified after the recovery kit was replaced",
             where=object_names.DESCRIPTION,
             next_step="find out who can write to the storage, and use another copy of the repository",
         )
@@ -199,7 +199,7 @@ def _root(document: SignedDocument, fields: Fields) -> str:
     signature = signed.pop(_ROOT_SIGNATURE, "")
     if not is_countersigned(signed, root, str(signature)):
         raise errors.SignatureWrong(
-            f"`{fields.where}` names a new root key, which has not signed it", where=fields.where
+            f"`{fields.where}` specifies a new root key but is not signed by that key", where=fields.where
         )
     return root
 
@@ -227,7 +227,7 @@ def _limits(fields: Fields, name: str) -> Mapping[str, int] | None:
     if found is not None and (
         not isinstance(found, dict) or not all(type(value) is int and value >= 0 for value in found.values())
     ):
-        raise damaged(fields.where, f"the field `{name}` of a writer has an invalid value")
+        raise damaged(fields.where, f"the `{name}` field of a trusted host has an invalid value")
     return found
 
 
@@ -270,5 +270,5 @@ def _recipient(fields: Fields) -> TrustedRecipient:
     fields.finish()
     recipient = TrustedRecipient(public, label, offline, rule, kind)
     if recipient.id != named:
-        raise damaged(fields.where, f"the recipient {label!r} has an id that does not match its key")
+        raise damaged(fields.where, f"the ID of recipient {label!r} does not match its key")
     return recipient

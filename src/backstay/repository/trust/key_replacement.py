@@ -122,10 +122,10 @@ def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> Non
     lacks_identity = bool(unopened) and not repository.has_used_identity
     if lacks_identity or not newest <= opened:
         raise errors.KeyUnavailable(
-            "the old keys stay valid, because the new ones do not open the backups",
+            "the old keys remain valid because the new keys cannot decrypt the backups",
             where=repository.store.location,
-            why="the new keys get their access from a key that has it, and none of the given keys opens all backups",
-            next_step="add --identity FILE with a key that opens the backups",
+            why="granting access to new keys requires a key that can decrypt all backups, and none of the specified keys can",
+            next_step="add --identity FILE with a private key that can decrypt the backups",
         )
 
 

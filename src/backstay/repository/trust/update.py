@@ -59,7 +59,7 @@ def put_trust(
     document = encode_trust(after, repository.id, before.sha256, root, new_root)
     if not put_once(repository.store, object_names.trust(after.number), document):
         raise errors.CommitLost(
-            "nothing was changed, because somebody else changed the hosts or recipients of the repository at the same time",
+            "no changes were made, because the repository's hosts or recipients were modified concurrently",
             where=object_names.trust(after.number),
             next_step="run the command again",
         )
@@ -74,16 +74,16 @@ def require_root(repository: Repository, root: SigningKey) -> None:
     """Raise `SigningKeyInvalid` unless `root` may change whom the repository trusts."""
     if root.public in repository.former_roots:
         raise errors.SigningKeyInvalid(
-            "the given recovery kit was replaced, and grants nothing any more",
+            "this recovery kit has been replaced and is no longer valid",
             where=repository.store.location,
-            next_step="give the new recovery kit with --root-key FILE",
+            next_step="specify the new recovery kit with --root-key FILE",
         )
     if root.public not in repository.roots:
         raise errors.SigningKeyInvalid(
-            "the given key is not the root key of this repository",
+            "the specified key is not this repository's root key",
             where=repository.store.location,
-            why=f"the given key is {root.public}",
-            next_step="give the recovery kit of this repository with --root-key FILE",
+            why=f"the specified key is {root.public}",
+            next_step="specify this repository's recovery kit with --root-key FILE",
         )
 
 
@@ -103,7 +103,7 @@ def plan_revocation(catalogue: Catalogue, writer: TrustedWriter, since: Mapping[
     """
     newest = {lineage.id: _newest(catalogue, lineage.id) for lineage in catalogue.lineages}
     for unknown in since.keys() - newest.keys():
-        raise errors.PointNotFound(f"no backup has an id that begins with `{unknown}`")
+        raise errors.PointNotFound(f"no backup ID begins with `{unknown}`")
     revoked = {lineage: since.get(lineage, sequence + 1) for lineage, sequence in newest.items()}
     if writer.revoked is not None:
         before = writer.revoked
