@@ -56,7 +56,9 @@ class AsyncLock(AsyncContextDecorator):
 
     async def _take(self, wait: float | None) -> None:
         if self._is_in_use:
-            raise errors.Usage("this lock object is in use", next_step="release it, or call lock() once more")
+            raise errors.Usage(
+                "this lock object is already in use", next_step="release it, or call lock() again to create a new one"
+            )
         self._is_in_use = True
         self._winner = None
         session = AsyncSession(self._client, ttl_seconds=self._ttl)
@@ -76,7 +78,7 @@ class AsyncLock(AsyncContextDecorator):
     @property
     def _candidate(self) -> AsyncCandidate:
         if self._winner is None:
-            raise errors.Usage("the lock was not acquired", next_step="use a `with` block, or call acquire()")
+            raise errors.Usage("the lock has not been acquired", next_step="use a `with` block, or call acquire()")
         return self._winner
 
     def is_held(self) -> Held:

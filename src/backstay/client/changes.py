@@ -110,7 +110,8 @@ class _Buffer:
                 raise problem or StopIteration
             if not self.events and not self._has_more.wait(ends - time.monotonic()):
                 raise WaitTimeout(
-                    f"the watch got no change within {seconds:g} s", next_step="go on iterating, or close the watch"
+                    f"the watch did not receive any changes within {seconds:g} s",
+                    next_step="continue iterating, or close the watch",
                 )
         event = self.events.popleft()
         self._last_taken = event.item.mod_revision

@@ -43,9 +43,9 @@ class Keys:
         """
         key, encoded = as_bytes(name, "key"), as_bytes(value, "value")
         if ttl is not None and lease is not None:
-            raise TypeError("give either lease= or ttl=, and not both")
+            raise TypeError("specify either lease= or ttl=, not both")
         if ttl is not None and (not isinstance(ttl, int) or ttl < 1):
-            raise TypeError(f"ttl is {ttl!r:.60}; give a whole number of seconds, at least 1")
+            raise TypeError(f"ttl must be a whole number of seconds, at least 1; got {ttl!r:.60}")
         held = lease if ttl is None else self.raw.lease.grant(ttl)
         return self.raw.kv.put(key, encoded, lease=held.lease_id if held is not None else 0).header.revision
 

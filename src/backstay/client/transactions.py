@@ -24,8 +24,8 @@ class Condition(Compare):
 
     def __bool__(self) -> bool:
         warnings.warn(
-            "a condition counts as false in an `if`, whatever the key is: only etcd can check it, in `transact(when=[...])`. To "
-            "test whether a variable has a condition, write `is not None`",
+            "a condition always evaluates to false in an `if` statement, because only etcd can evaluate it, in "
+            "`transact(when=[...])`. To test whether a variable holds a condition, use `is not None`",
             RuntimeWarning,
             stacklevel=2,
         )
@@ -120,7 +120,7 @@ def delete(name: Text | None = None, *, prefix: Text | None = None) -> Operation
 def bounds(name: Text | None, prefix: Text | None) -> tuple[bytes, bytes]:
     """The range of a key or a prefix, as (first, end). Raises `TypeError` unless exactly one of them is given."""
     if (name is None) == (prefix is None):
-        raise TypeError("give either a key or prefix=, and not both")
+        raise TypeError("specify either a key or prefix=, not both")
     if prefix is None:
         return as_bytes(name, "key"), b""
     first = as_bytes(prefix, "prefix")

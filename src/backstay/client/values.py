@@ -73,7 +73,10 @@ def as_bytes(given: object, name: str) -> bytes:
         return given.encode("utf-8", "surrogateescape")
     if isinstance(given, bytearray | memoryview):
         return bytes(given)
-    raise TypeError(f"{name} is {given!r:.60}, of type {type(given).__name__}; give text or bytes, such as str({name})")
+    raise TypeError(
+        f"{name} must be str or bytes, got {given!r:.60} of type {type(given).__name__}; convert it, for example with "
+        f"str({name})"
+    )
 
 
 def name_of(key: bytes, *, is_text: bool) -> Any:
@@ -102,6 +105,6 @@ def _answer_of(response: RangeResult | PutResult | DeleteResult | TxnResult) -> 
 def lease_seconds(seconds: int | None, ttl: int | None) -> int:
     """The time to live of a lease, which a program may give under either name. Raises `TypeError`."""
     if seconds is not None and ttl is not None:
-        raise TypeError("give either ttl= or seconds=, and not both")
+        raise TypeError("specify either ttl= or seconds=, not both")
     given = seconds if ttl is None else ttl
     return DEFAULT_TTL_SECONDS if given is None else given

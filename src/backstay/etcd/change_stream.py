@@ -136,7 +136,7 @@ class ChangeStream:
                 yield WatchBatch(header_of(header), events, is_fragment)
             if is_part and response.events and not is_fragment:
                 return
-        raise errors.StreamBroken("etcd closed the stream of a watch")
+        raise errors.StreamBroken("etcd closed the watch stream")
 
     def _cancel_calls(self) -> None:
         calls, self._calls = self._calls, []

@@ -53,11 +53,11 @@ class Endpoint:
         scheme = written.lower()  # a scheme is the same in capitals (RFC 3986)
         if scheme in ("unix", "unixs"):
             if not rest:
-                raise _bad_endpoint(text, "the socket's path is missing")
+                raise _bad_endpoint(text, "the socket path is missing")
             return cls("unix" if scheme == "unix" else "unixs", rest, 0)
         rest = _BRACKETED_NAME.sub(r"\1", rest)
         if _has_needless_brackets(written + rest):
-            raise _bad_endpoint(text, "only an IPv6 address has brackets")
+            raise _bad_endpoint(text, "brackets are only allowed around an IPv6 address")
         if scheme not in ("http", "https"):
             raise _bad_endpoint(text, f"the scheme `{scheme}` is not one of http, https, unix, unixs")
         try:
@@ -68,9 +68,9 @@ class Endpoint:
         if parts.path not in ("", "/") or parts.query or parts.fragment or parts.username is not None:
             raise _bad_endpoint(text, "only a host and a port may follow the scheme")
         if not host or not _HOST_PATTERN.fullmatch(host):
-            raise _bad_endpoint(text, "the host is missing or has invalid characters")
+            raise _bad_endpoint(text, "the host is missing or contains invalid characters")
         if port == 0:
-            raise _bad_endpoint(text, "the port must be from 1 to 65535")
+            raise _bad_endpoint(text, "the port must be between 1 and 65535")
         return cls("https" if scheme == "https" else "http", host, DEFAULT_PORT if port is None else port)
 
     @property
@@ -120,8 +120,8 @@ def _has_needless_brackets(text: str) -> bool:
 
 def _bad_endpoint(text: str, why: str) -> errors.BackstayError:
     better = meant_endpoint(text)
-    step = f"write it as `{better}`" if better else "write an endpoint such as `https://127.0.0.1:2379`"
-    return errors.Usage(f"`{text}` is not an endpoint", why=why, next_step=step)
+    step = f"use `{better}`" if better else "specify an endpoint such as `https://127.0.0.1:2379`"
+    return errors.Usage(f"`{text}` is not a valid endpoint", why=why, next_step=step)
 
 
 def meant_endpoint(text: str) -> str:
@@ -172,14 +172,16 @@ class Credentials:
         if bool(self.cert) != bool(self.key):
             given, missing = ("--cert", "--key") if self.cert else ("--key", "--cert")
             raise errors.Usage(
-                f"{given} is given without {missing}",
-                why="etcd accepts a client certificate only together with its private key",
-                next_step=f"add {missing}, or omit {given}",
+                f"{given} was specified without {missing}",
+                why="a client certificate and its private key must be specified together",
+                next_step=f"add {missing} or omit {given}",
             )
         if self.user and self.token:
             raise errors.Usage("a user name and a token cannot be used together", next_step="omit one of them")
         if self.password and not self.user:
-            raise errors.Usage("a password is given without a user name", next_step="give the name with --user")
+            raise errors.Usage(
+                "a password was specified without a user name", next_step="specify the user name with --user"
+            )
 
     def with_defaults(self, defaults: Credentials) -> Credentials:
         """These credentials, with the certificates of `defaults` where they have none."""
@@ -225,12 +227,14 @@ class ConnectionOptions:
 
     def __post_init__(self) -> None:
         if not self.endpoints:
-            raise errors.Usage("no endpoint is given", next_step="add --endpoints with the address of an etcd member")
+            raise errors.Usage(
+                "no endpoint was specified", next_step="add --endpoints with the address of an etcd member"
+            )
         for name in ("dial_timeout", "command_timeout", "long_timeout", "idle_timeout", "watch_resume"):
             if getattr(self, f"{name}_seconds") <= 0:
-                special = {"watch_resume": "time to resume a watch", "long_timeout": "timeout of long requests"}
+                special = {"watch_resume": "watch resume timeout", "long_timeout": "timeout for long requests"}
                 words = special.get(name, name.replace("_", " "))
-                raise errors.Usage(f"the {words} must be more than 0 seconds")
+                raise errors.Usage(f"the {words} must be greater than 0 seconds")
 
     @classmethod
     def of(cls, endpoints: Iterable[str], credentials: Credentials | None = None) -> ConnectionOptions:

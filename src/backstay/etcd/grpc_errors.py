@@ -114,47 +114,47 @@ def translate_text(
         if fragment in text:
             return kind(_what(kind, doing), where=where, why=text, next_step=_step(text))
     if code is StatusCode.DEADLINE_EXCEEDED:
-        return errors.DeadlineExceeded(f"etcd did not complete {doing} in time", where=where, why=text)
+        return errors.DeadlineExceeded(f"timed out waiting for etcd to complete {doing}", where=where, why=text)
     if code is StatusCode.UNAVAILABLE:
         if _is_from_etcd(text):
-            return errors.ClusterUnavailable(f"etcd cannot serve {doing} now", where=where, why=text)
+            return errors.ClusterUnavailable(f"etcd cannot serve {doing} at the moment", where=where, why=text)
         lowered = text.lower()
         if endpoint.is_tls and any(sign in lowered for sign in _TLS_SIGNS):
             return errors.EndpointTls(f"the TLS connection to {endpoint} failed", where=where, why=text)
-        return errors.EndpointUnreachable(f"no connection to {endpoint}", where=where, why=text)
+        return errors.EndpointUnreachable(f"cannot connect to {endpoint}", where=where, why=text)
     if code is StatusCode.PERMISSION_DENIED:
         return errors.PermissionDenied(_what(errors.PermissionDenied, doing), where=where, why=text)
     if code is StatusCode.UNAUTHENTICATED:
         return errors.AuthenticationFailed(_what(errors.AuthenticationFailed, doing), where=where, why=text)
-    return errors.RequestRefused(f"etcd refused {doing}", where=where, why=text or code.name, next_step=_step(text))
+    return errors.RequestRefused(f"etcd rejected {doing}", where=where, why=text or code.name, next_step=_step(text))
 
 
 def _what(kind: type[errors.BackstayError], doing: str) -> str:
     return {
-        errors.RevisionCompacted: f"{doing} needs a revision that etcd has already compacted",
-        errors.RevisionFuture: f"{doing} needs a revision that does not exist yet",
-        errors.PermissionDenied: f"etcd's access control refused {doing}",
-        errors.AuthenticationFailed: f"etcd rejected the user, the password or the token of {doing}",
-        errors.DeadlineExceeded: f"etcd did not complete {doing} in time",
+        errors.RevisionCompacted: f"{doing} requires a revision that has already been compacted",
+        errors.RevisionFuture: f"{doing} requires a revision that does not exist yet",
+        errors.PermissionDenied: f"etcd denied permission for {doing}",
+        errors.AuthenticationFailed: f"etcd rejected the user name, password or token for {doing}",
+        errors.DeadlineExceeded: f"timed out waiting for etcd to complete {doing}",
     }[kind]
 
 
 def _step(text: str) -> str:
     """A next step for this text that is better than the catalogue's; empty if there is none."""
     if "user name is empty" in text:
-        return "authentication is on in this etcd: give --user and --password"
+        return "etcd has authentication enabled; specify --user and --password"
     if "user name not found" in text:
         return (
-            "give an existing user with --user and --password; without --user, etcd uses the common name of the "
-            "client certificate"
+            "specify an existing user with --user and --password; without --user, etcd uses the common name (CN) of "
+            "the client certificate"
         )
     if text.startswith("unknown method"):
-        return "this release of etcd does not support the request: connect to a member with a newer release"
+        return "this version of etcd does not support the request; connect to a member that runs a newer version"
     if "database space exceeded" in text:
         return (
-            "the database has reached its size limit: compact and defragment etcd, then run `backstay ctl alarm disarm`; "
-            "if you need all the data, raise etcd's --quota-backend-bytes"
+            "the database has reached its space quota; compact and defragment etcd, then run `backstay ctl alarm "
+            "disarm`. If you need to keep all the data, increase --quota-backend-bytes for etcd"
         )
     if "corrupt cluster" in text:
-        return "the data of a member is corrupt: find this member with `sudo backstay doctor`"
+        return "a member's data is corrupt; run `sudo backstay doctor` to identify the member"
     return ""

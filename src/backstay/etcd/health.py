@@ -86,7 +86,7 @@ def serves_reads(options: ConnectionOptions, *, clock: Clock | None = None) -> M
     except errors.PermissionDenied, errors.AuthenticationFailed:
         return True
     except (errors.EndpointTls, errors.CredentialsInvalid, errors.CredentialsUnreadable) as problem:
-        return Unknown(what=f"whether {options.endpoints[0]} serves", why=str(problem))
+        return Unknown(what=f"whether {options.endpoints[0]} is accepting requests", why=str(problem))
     except errors.BackstayError:
         return False
     return True
@@ -135,24 +135,22 @@ def choose_snapshot_member(healths: Sequence[EndpointHealth]) -> SnapshotChoice:
         if followers:
             best = max(followers, key=_applied)
             return SnapshotChoice(
-                best, f"{_name(best)} is a healthy follower{_lag(best, highest)}, so the leader has no extra load"
+                best, f"{_name(best)} is a healthy follower{_lag(best, highest)}, which avoids extra load on the leader"
             )
         leaders = [health for health in close if health.status is not None and health.status.is_leader]
         if leaders:
-            alone = (
-                ", and the only endpoint that was given" if len(healths) == 1 else "; no healthy follower is up to date"
-            )
+            alone = " and the only endpoint specified" if len(healths) == 1 else "; no healthy follower is up to date"
             return SnapshotChoice(leaders[0], f"{_name(leaders[0])} is the leader{alone}")
         best = max(serving, key=_applied)
         return SnapshotChoice(
             best,
-            f"{_name(best)} is healthy but {highest - _applied(best)} entries behind; no other member serves reads",
+            f"{_name(best)} is healthy but {highest - _applied(best)} entries behind; no other member is serving reads",
         )
     best = max(voters, key=_applied)
-    said = best.problem.why or best.problem.what if best.problem is not None else "no answer"
+    said = best.problem.why or best.problem.what if best.problem is not None else "no response"
     return SnapshotChoice(
         best,
-        f"no member serves reads ({said}); {_name(best)} has applied the most entries, but may lack the newest writes",
+        f"no member is serving reads ({said}); {_name(best)} has applied the most entries but may be missing the latest writes",
     )
 
 
@@ -178,10 +176,10 @@ def _none_fit(healths: Sequence[EndpointHealth]) -> errors.BackstayError:
         if health.is_corrupt:
             verdict = "etcd has raised a CORRUPT alarm for this member"
         elif health.status is not None and health.status.is_learner:
-            verdict = "this member is a learner, which sends no snapshots"
+            verdict = "this member is a learner and cannot provide snapshots"
         elif health.problem is not None:
             verdict = health.problem.why or health.problem.what
         else:
-            verdict = "no answer"
+            verdict = "no response"
         said.append(f"{health.endpoint}: {verdict}")
     return errors.NoHealthyEndpoint("no member can provide a snapshot", why="; ".join(said))

@@ -62,8 +62,8 @@ def _as_failure(health: EndpointHealth) -> EndpointHealth:
     if health.status is None:
         return health
     problem = errors.EndpointUnreachable(
-        f"another member answers at its address: {hex_id(health.status.header.member_id)}",
+        f"a different member responded at its address: {hex_id(health.status.header.member_id)}",
         where=str(health.endpoint),
-        next_step="give the address of each member with --endpoints",
+        next_step="specify the address of each member with --endpoints",
     )
     return replace(health, status=None, alarms=(), problem=problem)

@@ -35,7 +35,7 @@ def endpoints_in_dns(domain: str, service: str = "", *, needs_tls: bool = False)
     if found:
         return tuple(found)
     raise errors.EndpointsNotInDns(
-        f"found no DNS SRV records of etcd for the domain {domain}", where=domain, why="; ".join(problems)
+        f"no etcd DNS SRV records were found for the domain {domain}", where=domain, why="; ".join(problems)
     )
 
 

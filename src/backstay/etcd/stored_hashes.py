@@ -83,6 +83,6 @@ def _ask_one(ask: Callable[[Client], HashKV | None], member: MemberId, client: C
             return None
         answer = ask(client)
     except BackstayError as problem:
-        _log.info("member %s has returned no stored hash: %s", hex_id(member), problem)
+        _log.info("member %s did not return a stored hash: %s", hex_id(member), problem)
         return None
     return answer if answer is not None and answer.member_id == member else None

@@ -44,7 +44,7 @@ def decode(data: bytes) -> Any:
         what = "CBOR is nested too deeply" if "nesting depth" in str(problem) else "CBOR is malformed"
         raise FormatError(what, offset=stream.tell(), why=str(problem)) from problem
     if stream.tell() != len(data):
-        raise FormatError("the CBOR value is followed by more bytes", offset=stream.tell())
+        raise FormatError("the CBOR value is followed by trailing data", offset=stream.tell())
     return value
 
 
@@ -87,7 +87,7 @@ def _as_json(value: Any, counter: Iterator[int]) -> Any:
             raise ValueError("a number is infinite or NaN")
         return int(value) if value.is_integer() and abs(value) < _WHOLE_LIMIT else value
     if isinstance(value, cbor2.CBORSimpleValue):
-        raise ValueError(f"Kubernetes does not use the simple value {value.value}")
+        raise ValueError(f"the CBOR simple value {value.value} is not used by Kubernetes")
     return None if value is cbor2.undefined else value
 
 

@@ -171,17 +171,17 @@ def _check_completeness(contents: DirectoryContents, listings: Listings) -> None
     if any(entry.name == "proxy" for entry in listings.data):
         report(DIRECTORY_PROXY.at(Folder.DATA.value, "`member` and `proxy` both exist"))
     if not contents.segments:
-        report(DIRECTORY_NO_LOG.at(Folder.WAL.value, "the directory has no .wal file"))
+        report(DIRECTORY_NO_LOG.at(Folder.WAL.value, "the directory does not contain any .wal files"))
     if contents.database is None:
         where = f"{Folder.SNAP.value}/{DATABASE}"
         first = str(contents.segments[0][0]) if contents.segments else "missing"
         if first == FIRST_SEGMENT and not contents.raft_snapshots:
-            report(DIRECTORY_NO_DATABASE.at(where, "the file does not exist; the log begins with entry 1"))
+            report(DIRECTORY_NO_DATABASE.at(where, "the file does not exist; the WAL begins at entry 1"))
         else:
             taken = f"raft snapshots: {len(contents.raft_snapshots)}"
             report(DIRECTORY_DATABASE_LOST.at(where, f"the file does not exist; {taken}, first .wal file: {first}"))
     for index, entry in contents.received_databases:
-        evidence = f"received from the leader at raft index {index}, but not used yet; {entry.size} bytes"
+        evidence = f"received from the leader at raft index {index} but not yet in use; {entry.size} bytes"
         report(DIRECTORY_RECEIVED_DATABASE.at(f"{Folder.SNAP.value}/{entry.name}", evidence))
 
 
@@ -198,7 +198,7 @@ def _sort_in(contents: DirectoryContents, kind: NameKind, entry: ListedName) -> 
 
 def _check_mode(contents: DirectoryContents, where: str, mode: int | None) -> None:
     if mode is not None and mode & 0o777 != DIRECTORY_MODE:
-        contents.findings.append(DIRECTORY_MODE_WRONG.at(where, f"the mode is {mode & 0o777:04o}, not 0700"))
+        contents.findings.append(DIRECTORY_MODE_WRONG.at(where, f"the permissions are {mode & 511:04o}, expected 0700"))
 
 
 def _classify_data(name: str) -> NameKind:

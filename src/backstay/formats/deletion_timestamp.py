@@ -83,7 +83,7 @@ def _document(value: bytes) -> Any:
     if value.startswith(CBOR_MAGIC):
         return cbor.decode(value)
     if has_too_many_values(value, MOST_VALUES):
-        raise ValueError("the JSON has too many values")
+        raise ValueError("the JSON document contains too many values")
     return json.loads(value)
 
 

@@ -66,7 +66,7 @@ def load_documents(content: bytes | str, *, only_first: bool = False) -> Iterato
         line = mark.line + 1 if mark is not None else 1
         text = content.decode(errors="replace") if isinstance(content, bytes) else content
         number, odd, _ = odd_line(text.replace("\0", ""), line)
-        why = f"the line has {odd}" if odd else problem.problem or "it is not YAML"
+        why = f"the line contains {odd}" if odd else problem.problem or "invalid YAML"
         raise ValueError(f"line {number or line}: {why}") from problem
     except yaml.reader.ReaderError as problem:
         raise _not_text(problem) from None
@@ -87,5 +87,5 @@ def yaml_text(content: bytes) -> str:
 
 def _not_text(problem: yaml.reader.ReaderError) -> ValueError:
     return ValueError(
-        f"the file is not UTF-8 or has a control character at position {problem.position}: {SAVE_AS_UTF_8}"
+        f"the file is not valid UTF-8 or contains a control character at position {problem.position}; {SAVE_AS_UTF_8}"
     )

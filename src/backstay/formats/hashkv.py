@@ -110,12 +110,13 @@ def check_revision(at: int, current: Revision, compact_revision: Revision, rule:
     if wanted > current:
         raise errors.RevisionFuture(
             "mvcc: required revision is a future revision",
-            why=f"revision {wanted} was requested, the newest is {current}",
+            why=f"revision {wanted} was requested, but the latest is {current}",
         )
     lowest = compact_revision if rule.answers_at_compact_revision else compact_revision + 1
     if wanted < lowest and at != 0:
         raise errors.RevisionCompacted(
-            "mvcc: required revision has been compacted", why=f"revision {wanted} was requested, the oldest is {lowest}"
+            "mvcc: required revision has been compacted",
+            why=f"revision {wanted} was requested, but the oldest available is {lowest}",
         )
     return wanted
 
@@ -196,7 +197,7 @@ class HashFeed:
             main = int.from_bytes(data[key_start : key_start + 8], "big")
             if main <= compact:
                 if kept is not None and position == len(kept):
-                    raise FormatError("records are not in the order of their revisions", offset=0)
+                    raise FormatError("records are not in revision order", offset=0)
                 wanted = main <= at and (kept is None or bool(kept[position]))
                 position += 1
                 if (

@@ -84,7 +84,7 @@ def encode_member_key(identifier: MemberId) -> bytes:
 def decode_member_key(key: bytes) -> MemberId:
     """The member id in a key of `members` or `members_removed`. Raises `FormatError`."""
     if not _MEMBER_KEY.fullmatch(key):
-        raise FormatError(f"{key[:40]!r} is not a member id", offset=0)
+        raise FormatError(f"{key[:40]!r} is not a valid member ID", offset=0)
     return MemberId(int(key, 16))
 
 
@@ -153,9 +153,9 @@ def parse_object(data: bytes, subject: str) -> JsonObject:
     try:
         parsed = json.loads(data.decode("utf-8", errors="replace"), parse_constant=_refuse_constant)
     except json.JSONDecodeError as error:
-        raise FormatError(f"{subject} is not JSON", offset=error.pos, why=error.msg) from None
+        raise FormatError(f"{subject} is not valid JSON", offset=error.pos, why=error.msg) from None
     except (ValueError, RecursionError) as error:  # numbers with thousands of digits, NaN, endless nesting
-        raise FormatError(f"{subject} is not JSON as etcd writes it", offset=0, why=str(error)) from None
+        raise FormatError(f"{subject} is not in the JSON format that etcd writes", offset=0, why=str(error)) from None
     if not isinstance(parsed, dict):
         raise FormatError(f"{subject} is not a JSON object", offset=0)
     return parsed
@@ -208,7 +208,7 @@ def _not_a(name: str, wanted: str) -> FormatError:
 
 
 def _refuse_constant(name: str) -> NoReturn:
-    raise ValueError(f"{name} is not JSON")
+    raise ValueError(f"{name} is not valid JSON")
 
 
 def _first_64_bits(data: bytes) -> int:

@@ -80,12 +80,12 @@ def decode_revision(data: bytes) -> RevisionKey:
     """The revision key in `data`. Raises `FormatError`."""
     size = len(data)
     if size not in (KEY_SIZE, TOMBSTONE_KEY_SIZE):
-        raise FormatError(f"revision key has {size} bytes, not 17 or 18", offset=0)
+        raise FormatError(f"revision key is {size} bytes, expected 17 or 18", offset=0)
     main, separator, sub = REVISION_STRUCT.unpack_from(data)
     if separator != SEPARATOR:
-        raise FormatError(f"revision key has 0x{separator:02x} instead of '_'", offset=8)
+        raise FormatError(f"revision key contains 0x{separator:02x} instead of '_'", offset=8)
     if main > MAX_REVISION or sub > MAX_REVISION:
-        raise FormatError("the revision of a record is negative", offset=0)
+        raise FormatError("a record has a negative revision", offset=0)
     if size == TOMBSTONE_KEY_SIZE and data[KEY_SIZE] != TOMBSTONE_MARK:
         raise FormatError(f"revision key ends with 0x{data[KEY_SIZE]:02x}, not 't'", offset=KEY_SIZE)
     return RevisionKey(main, sub, size == TOMBSTONE_KEY_SIZE)

@@ -35,7 +35,7 @@ def read_varint(data: bytes, position: int, end: int) -> tuple[int, int]:
         if byte < 0x80:
             return result & MASK64, index + 1
         shift += 7
-    raise FormatError("a number (varint) is cut short or too long", offset=position)
+    raise FormatError("a varint is truncated or too long", offset=position)
 
 
 def whole_varint(data: bytes) -> int:

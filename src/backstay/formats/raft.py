@@ -116,7 +116,7 @@ def decode_entry(data: bytes) -> LogEntry:
             numbers[number] = value
     kind = _KINDS_OF_ENTRY.get(numbers[1])
     if kind is None:
-        raise FormatError(f"entry type {numbers[1]} is unknown", offset=0)
+        raise FormatError(f"unknown entry type {numbers[1]}", offset=0)
     return LogEntry(numbers[2], numbers[3], kind, content)
 
 
@@ -243,7 +243,7 @@ def fields(data: bytes, known: dict[int, int], subject: str) -> list[tuple[int, 
             else:
                 return _unusual_fields(data, known, subject)
     except IndexError:
-        raise FormatError("a number (varint) is cut short or too long", offset=position) from None
+        raise FormatError("a varint is truncated or too long", offset=position) from None
     return found
 
 
@@ -255,7 +255,7 @@ def _unusual_fields(data: bytes, known: dict[int, int], subject: str) -> list[tu
         if wanted is None:
             continue
         if wanted != wire_type:
-            raise FormatError(f"field {number} of the {subject} has wire type {wire_type}, not {wanted}", offset=0)
+            raise FormatError(f"field {number} of the {subject} has wire type {wire_type}, expected {wanted}", offset=0)
         found.append((number, value))
     return found
 
@@ -273,5 +273,5 @@ _KINDS_OF_ENTRY = {int(kind): kind for kind in EntryType}
 
 def _change_kind(value: int) -> ConfChangeType:
     if value not in ConfChangeType.__members__.values():
-        raise FormatError(f"configuration change type {value} is unknown", offset=0)
+        raise FormatError(f"unknown configuration change type {value}", offset=0)
     return ConfChangeType(value)

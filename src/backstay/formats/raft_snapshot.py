@@ -94,9 +94,9 @@ def decode_file(content: bytes) -> RaftSnapshot:
         else:
             checksum = value
     if not body or not checksum:
-        raise FormatError("the raft snapshot file has no data or no checksum", offset=0)
+        raise FormatError("the raft snapshot file is missing its data or checksum", offset=0)
     if (computed := crc32c(body)) != checksum:
-        raise FormatError(f"the file has the checksum {checksum:08x}, but its content has {computed:08x}", offset=0)
+        raise FormatError(f"checksum mismatch: stored {checksum:08x}, computed {computed:08x}", offset=0)
     data, metadata = b"", b""
     for number, value in raft.fields(body, {1: BYTES, 2: BYTES}, "raft snapshot"):
         assert isinstance(value, bytes)
@@ -105,7 +105,7 @@ def decode_file(content: bytes) -> RaftSnapshot:
         else:
             metadata = value
     numbers, conf_state = [0, 0, 0, 0], ConfState()
-    for number, value in raft.fields(metadata, {1: BYTES, 2: VARINT, 3: VARINT}, "raft snapshot's metadata"):
+    for number, value in raft.fields(metadata, {1: BYTES, 2: VARINT, 3: VARINT}, "raft snapshot metadata"):
         if isinstance(value, bytes):
             conf_state = raft.decode_conf_state(value)
         else:
@@ -175,16 +175,18 @@ def check_files(
             reported.append(RAFT_SNAPSHOT_DAMAGED.at(name, error.what))
             continue
         if (named := parse_name(name)) != (snapshot.term, snapshot.index):
-            evidence = f"the file contains the snapshot of term {snapshot.term}, index {snapshot.index}"
+            evidence = f"the file contains the snapshot at term {snapshot.term}, index {snapshot.index}"
             reported.append(
-                RAFT_SNAPSHOT_DAMAGED.at(name, evidence if named else f"the name is not one that etcd uses; {evidence}")
+                RAFT_SNAPSHOT_DAMAGED.at(
+                    name, evidence if named else f"the file name does not follow etcd's naming scheme; {evidence}"
+                )
             )
             continue
         whole.append(snapshot)
     wanted = {(record.term, record.index) for record in usable if record.index}
     if wanted and not wanted & {(snapshot.term, snapshot.index) for snapshot in whole}:
         newest = max(wanted, key=lambda pair: pair[1])
-        evidence = f"the newest snapshot in the log has term {newest[0]} and index {newest[1]}, but its file is missing or damaged"
+        evidence = f"the latest snapshot in the WAL is at term {newest[0]}, index {newest[1]}, but its file is missing or corrupt"
         reported.append(RAFT_SNAPSHOT_MISSING.at(str(RaftSnapshotName(*newest)), evidence))
     return sorted(whole, key=lambda snapshot: snapshot.index, reverse=True), reported
 
@@ -229,5 +231,5 @@ def _object(value: object, name: str) -> JsonObject:
     if value is None:
         return {}
     if not isinstance(value, dict):
-        raise FormatError(f"{name} of the v2 store is not an object", offset=0)
+        raise FormatError(f"{name} in the v2 store is not an object", offset=0)
     return value

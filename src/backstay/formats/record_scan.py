@@ -116,7 +116,7 @@ class KeyspaceSurvey:
                 size = value_start - key_start
                 if size != 17 and size != 18:
                     self._report(
-                        REVISION_KEY_INVALID, "record", f"the revision of the record has {size} bytes, not 17 or 18"
+                        REVISION_KEY_INVALID, "record", f"the record's revision is {size} bytes, expected 17 or 18"
                     )
                     continue
                 main, separator, sub = unpack(data, key_start)
@@ -124,7 +124,7 @@ class KeyspaceSurvey:
                     self._report(
                         REVISION_KEY_INVALID,
                         "record",
-                        f"no valid revision (in hex): {data[key_start:value_start].hex()}",
+                        f"invalid revision (hex): {data[key_start:value_start].hex()}",
                     )
                     continue
                 if main > floor and (sub or main != previous_main + 1):
@@ -189,20 +189,20 @@ class KeyspaceSurvey:
             return
         if value_start == value_end:
             if tombstone:
-                self._report(RECORD_INCONSISTENT, f"revision {main}", "the record of a deletion has no key")
+                self._report(RECORD_INCONSISTENT, f"revision {main}", "the tombstone record is missing its key")
             # The empty record of a revision bump: a put of the empty key, which no range returns.
             self._remember(main, b"", not tombstone, main, 1)
             return
         if not item.key:
-            self._report(RECORD_INCONSISTENT, f"revision {main}", "the record has no key")
+            self._report(RECORD_INCONSISTENT, f"revision {main}", "the record is missing its key")
         if mvcc.encode_key_value(item) != data[value_start:value_end]:
-            self._report(RECORD_UNUSUAL, f"revision {main}", "etcd would encode the record in another way")
+            self._report(RECORD_UNUSUAL, f"revision {main}", "the record is not encoded the way etcd would encode it")
         before = self._newest.get(item.key)
         if tombstone:
             self.totals.tombstone_count += 1
             if item != mvcc.KeyValue(item.key):
                 self._report(
-                    RECORD_INCONSISTENT, f"revision {main}", "the record of a deletion has other data than the key"
+                    RECORD_INCONSISTENT, f"revision {main}", "the tombstone record contains data other than the key"
                 )
             if (before is None or not before & 1) and main > self._compact:
                 self._report(
@@ -214,9 +214,7 @@ class KeyspaceSurvey:
             self._remember(main, item.key, False, 0, 0)
             return
         if item.mod_revision != main:
-            self._report(
-                RECORD_INCONSISTENT, f"revision {main}", f"the record has the mod revision {item.mod_revision}"
-            )
+            self._report(RECORD_INCONSISTENT, f"revision {main}", f"the record has mod revision {item.mod_revision}")
         self._check_continuity(main, item.key, before, item.create_revision, item.version)
         self._leases.pop(item.key, None)
         if item.lease:
@@ -255,7 +253,7 @@ class KeyspaceSurvey:
             self._report(
                 RECORD_INCONSISTENT,
                 f"revision {main}",
-                f"create revision {create} and version {version} do not match the earlier records of the key",
+                f"create revision {create} and version {version} do not match the earlier records for this key",
             )
 
     def _note_gap(self, main: int, key: bytes) -> None:
@@ -273,7 +271,7 @@ class KeyspaceSurvey:
             missing = f"revision {expected} is" if main == expected + 1 else f"revisions {expected} to {main - 1} are"
             self._report(REVISION_GAP, "bucket key", f"{missing} missing before {main}")
         if sub:
-            self._report(REVISION_GAP, f"revision {main}", f"the first sub revision is {sub}, not 0")
+            self._report(REVISION_GAP, f"revision {main}", f"the first sub revision is {sub}, expected 0")
 
     def finish(self) -> KeyspaceTotals:
         """Call this after the last leaf; it completes `totals` and `findings`."""
@@ -285,9 +283,11 @@ class KeyspaceSurvey:
             if count > MAX_FINDINGS:
                 last = max(i for i, finding in enumerate(self.findings) if finding.code == code)
                 kind = catalogue()[code]
-                self.findings[last] = kind.at("bucket key", f"more problems of this kind: {count - MAX_FINDINGS + 1}")
+                self.findings[last] = kind.at(
+                    "bucket key", f"additional problems of this type: {count - MAX_FINDINGS + 1}"
+                )
         if keys := self._keys_with_gaps:
-            evidence = f"keys whose records skip versions: {len(keys)}; the first is {_shown(next(iter(keys)))}"
+            evidence = f"keys with version gaps: {len(keys)}, starting with {_shown(next(iter(keys)))}"
             self.findings.append(VERSION_GAP.at("bucket key", evidence))
         return totals
 

@@ -142,7 +142,7 @@ def encode_u64(value: int) -> bytes:
 def decode_u64(data: bytes, subject: str) -> int:
     """The number in `data`. Raises `FormatError` with `subject` in its text."""
     if len(data) != 8:
-        raise FormatError(f"{subject} has {len(data)} bytes, not 8", offset=0)
+        raise FormatError(f"{subject} is {len(data)} bytes, expected 8", offset=0)
     return int.from_bytes(data, "big")
 
 
@@ -161,7 +161,7 @@ def decode_lease(key: bytes, value: bytes) -> Lease:
     lease_id = protowire.signed64(decode_u64(key, "lease key"))
     numbers = _numbers(value, "lease")
     if numbers.get(1, 0) != lease_id:
-        raise FormatError(f"lease {lease_id:x} contains another lease id, {numbers.get(1, 0):x}", offset=0)
+        raise FormatError(f"lease {lease_id:x} contains a different lease ID ({numbers.get(1, 0):x})", offset=0)
     return Lease(LeaseId(lease_id), numbers.get(2, 0), numbers.get(3, 0))
 
 
@@ -254,7 +254,7 @@ def _numbers(data: bytes, subject: str) -> dict[int, int]:
     numbers = {}
     for number, wire_type, content in protowire.read_fields(data):
         if wire_type != protowire.VARINT or not isinstance(content, int):
-            raise FormatError(f"{subject} has a field {number} that is not a number", offset=0)
+            raise FormatError(f"field {number} of {subject} is not a number", offset=0)
         numbers[number] = protowire.signed64(content)
     return numbers
 
@@ -263,4 +263,4 @@ def _text(data: bytes, subject: str) -> str:
     try:
         return data.decode()
     except UnicodeDecodeError:
-        raise FormatError(f"{subject} is not UTF-8", offset=0) from None
+        raise FormatError(f"{subject} is not valid UTF-8", offset=0) from None

@@ -32,10 +32,10 @@ def check_start(
     if consistent_index and newest > consistent_index and newest not in received:
         yield DATABASE_BEHIND_SNAPSHOT.at(
             "member/snap/db",
-            f"the database ends at log entry {consistent_index}, but the newest raft snapshot at entry {newest}; the database "
-            f"of that snapshot, {received_database_name(newest)}, does not exist",
+            f"the database ends at WAL entry {consistent_index}, but the latest raft snapshot is at entry {newest} "
+            f"and its database file {received_database_name(newest)} does not exist",
         )
     last = max([log.last_index, *(snapshot.index for snapshot in log.snapshots)])
     if consistent_index > last and not any(finding.severity is Severity.ERROR for finding in log.findings):
-        evidence = f"the database has entries up to {consistent_index}, but the log ends at entry {last}"
+        evidence = f"the database contains entries up to {consistent_index}, but the WAL ends at entry {last}"
         yield LOG_ENDS_EARLY.at("log", evidence)

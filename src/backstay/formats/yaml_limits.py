@@ -57,19 +57,19 @@ class _Counter:
     def _repeat(self, anchor: str) -> None:
         size = self._anchors.get(anchor, _Size(1))  # the loader reports an unknown anchor
         if size is None:
-            raise ValueError("the YAML contains itself through an alias")
+            raise ValueError("the YAML contains a recursive alias")
         self._repeated_bytes += size.text_bytes
         if self._repeated_bytes > LARGEST_EXPANSION:
-            raise ValueError(f"the aliases of the YAML expand to more than {LARGEST_EXPANSION >> 20} MiB")
+            raise ValueError(f"the YAML aliases expand to more than {LARGEST_EXPANSION >> 20} MiB")
         self._add(size)
 
     def _add(self, size: _Size) -> None:
         self._total.values += size.values
         self._total.text_bytes += size.text_bytes
         if self._total.values > self._most_values:
-            raise ValueError(f"with its aliases, the YAML has more than {self._most_values:,} values")
+            raise ValueError(f"the YAML contains more than {self._most_values:,} values after expanding aliases")
         if len(self._open) + size.depth > MAX_DEPTH:
-            raise ValueError(f"the YAML is nested too deeply: it has more than {MAX_DEPTH} levels")
+            raise ValueError(f"the YAML is nested more than {MAX_DEPTH} levels deep")
         if self._open:
             _, parent = self._open[-1]
             parent.depth = max(parent.depth, size.depth)

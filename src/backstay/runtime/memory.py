@@ -27,7 +27,7 @@ def create_in_memory(name: str) -> int:
         return os.memfd_create(name)
     create = getattr(ctypes.CDLL(None, use_errno=True), "memfd_create", None)
     if create is None:
-        raise OSError(errno.ENOSYS, "this system cannot keep a file in memory")
+        raise OSError(errno.ENOSYS, "this system does not support in-memory files")
     descriptor = int(create(name.encode(), _CLOSE_ON_EXEC))
     if descriptor < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))

@@ -24,16 +24,16 @@ _NOTE = "native_absent.txt"
 def _load() -> str | None:
     """Load the extension; returns None, or the reason why it is not available."""
     if os.environ.get(SWITCH) == "0":
-        return f"{SWITCH}=0 turns the extension off"
+        return f"the extension is disabled by {SWITCH}=0"
     try:
         globals()["extension"] = importlib.import_module("backstay._native")
     except ModuleNotFoundError:
         try:
             return (resources.files("backstay") / _NOTE).read_text("utf-8").strip()
         except FileNotFoundError:
-            return "this backstay was installed without it"
+            return "backstay was installed without the extension"
     except (ImportError, SystemError) as problem:  # built for another machine, C library or kind of Python
-        return f"the extension does not load: {problem}"
+        return f"the extension failed to load: {problem}"
     return None
 
 
@@ -48,6 +48,7 @@ def slowness_note() -> str:
     if absent is None or os.environ.get(SWITCH) == "0":
         return ""
     return (
-        "this installation has no Rust extension: backups and restores take about twice as long, and the store is about ten "
-        "times slower than etcd. To get it, install Rust 1.100 or newer, then reinstall backstay"
+        "the Rust extension is not installed, so backups and restores take about twice as long and the embedded "
+        "server is about ten times slower than etcd. To build the extension, install Rust 1.100 or later and "
+        "reinstall backstay"
     )

@@ -26,7 +26,8 @@ def memory_error() -> BackstayError:
     limit = memory_limit()
     allowed = f"; its limit is {size_text(limit)}" if limit is not None else ""
     return errors.MemoryExhausted(
-        "the command ran out of memory", why=f"the command used {size_text(had)} and needed more{allowed}"
+        "the command ran out of memory",
+        why=f"the command was using {size_text(had)} when it needed more memory{allowed}",
     )
 
 

@@ -11,5 +11,5 @@ def read_small(path: Path | str, limit: int = LARGEST_BYTES) -> bytes:
     with open(path, "rb") as file:
         content = file.read(limit + 1)
     if len(content) > limit:
-        raise OSError(errno.EFBIG, f"the file is larger than {limit >> 20} MiB, the limit for such a file", str(path))
+        raise OSError(errno.EFBIG, f"the file exceeds the {limit >> 20} MiB limit for this type of file", str(path))
     return content

@@ -17,7 +17,7 @@ _DOCUMENT = r"(?i)(?:SECRET|SIGNING)-KEY-|AGE-PLUGIN-|PRIVATE KEY|^\s*\{"
 _MISTAKES = (
     (r"^\ufeff", "begins with a byte-order mark"),
     (r"[\r\n]\Z", "ends with a line break"),
-    (r"^\s|\s\Z", "begins or ends with white space"),
+    (r"^\s|\s\Z", "has leading or trailing whitespace"),
     (r"""^(["']).*\1\Z""", "is enclosed in quotation marks"),
 )
 
@@ -30,13 +30,13 @@ def require_plain_values(
         if name.startswith(prefixes) and (mistake := _mistake_in(name, value)):
             raise error(
                 f"the value of {name} {mistake}",
-                next_step=f"correct {name}; `docker run --env-file` keeps quotation marks, and `echo` without -n adds a line "
-                "break",
+                next_step=f"correct {name}; `docker run --env-file` does not strip quotation marks, and `echo` "
+                "without -n appends a line break",
             )
 
 
 def _mistake_in(name: str, value: str) -> str:
     if name.startswith("BACKSTAY_") and value.startswith("~/") and not re.match(_FREE_FORM_NAME, name):
-        return "begins with `~`, which only a shell expands"
+        return "begins with `~`, which is only expanded by a shell"
     mistake = next((text for pattern, text in _MISTAKES if re.search(pattern, value)), "")
     return "" if not mistake or re.match(_FREE_FORM_NAME, name) or re.search(_DOCUMENT, value) else mistake

@@ -95,6 +95,6 @@ def outcome[Result](job: Callable[[], Result]) -> Result | errors.BackstayError:
 
 def _late(name: str, seconds: float) -> errors.BackstayError:
     return errors.CopyLate(
-        f"the storage {name} is too slow: storing or checking its backups took more than {seconds:.0f} seconds",
+        f"storage for {name} is too slow: writing or checking its backups took more than {seconds:.0f} seconds",
         where=name,
     )

@@ -145,10 +145,10 @@ def open_server(
     directory = settings.data_directory
     if settings.joins_existing and not file_status.exists(directory / MEMBER):
         raise errors.SeveralMembersWanted(
-            f"`{directory}` contains no data, but --initial-cluster-state is `existing`",
+            f"`{directory}` does not contain any data, but --initial-cluster-state is `existing`",
             where="--initial-cluster-state",
-            why="`existing` means that a new member joins a running cluster, which `backstay serve` cannot do",
-            next_step="omit --initial-cluster-state to create a new store, or start a real etcd to join a cluster",
+            why="`existing` is for joining a running cluster, which `backstay serve` does not support",
+            next_step="omit --initial-cluster-state to create a new database, or run etcd itself to join a cluster",
         )
     tokens = _tokens(settings, clock)
     addresses = Addresses(settings)

@@ -168,7 +168,7 @@ class Base:
             if not count:
                 page = self.database.page(pages[position])
                 if not page.is_leaf:
-                    raise page.fail("a page of bucket `key` is not a leaf")
+                    raise page.fail("a page in bucket `key` is not a leaf page")
                 found, count = read_page(page), 1
             position += count
             yield found

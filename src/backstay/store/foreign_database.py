@@ -8,9 +8,8 @@ from backstay.store.overlap import applied_indexes, compare
 from backstay.store.state import EMPTY_STORE, StoreState
 
 NEXT_STEP_IF_FOREIGN = (
-    "restore a backup of this cluster together with this log: "
-    "`backstay snapshot restore BACKUP --roll-forward DIR --data-dir NEW`; "
-    "if you have copied the database here, restore the backup that it came from"
+    "restore a backup of this cluster and replay this WAL with `backstay snapshot restore BACKUP --roll-forward DIR "
+    "--data-dir NEW`; if you copied the database here, restore the backup that it came from"
 )
 
 _MANY_WRITES = 16
@@ -26,7 +25,7 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
     if not log.earlier or log.earlier[-1].index != state.consistent_index:
         return None
     if _is_restored_into_new_cluster(state, log):
-        return "the database comes from a restore, but the log belongs to a cluster that began empty"
+        return "the database was created by a restore, but the WAL belongs to a cluster that started empty"
     reasons = []
     for applied in applied_indexes(state):
         entries = (
@@ -40,10 +39,12 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
         if overlap.contradiction:
             reasons.append(overlap.contradiction)
         elif not overlap.confirmed and overlap.unexplained >= _MANY_WRITES:
-            reasons.append(f"the database has none of the last {overlap.unexplained} writes that it should have")
+            reasons.append(
+                f"the database is missing all of the last {overlap.unexplained} writes that it should contain"
+            )
         else:
             return None
-    return f"the database is damaged, or was copied from another cluster: {reasons[0]}"
+    return f"the database is corrupt or was copied from another cluster: {reasons[0]}"
 
 
 def _is_restored_into_new_cluster(state: StoreState, log: Log) -> bool:

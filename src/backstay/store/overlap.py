@@ -364,7 +364,7 @@ class _History:
             if self._is_pruned:
                 overlap.unexplained += 1
             else:
-                overlap.contradiction = f"entry {index} of the log does not fit revision {overlap.lowest_start}"
+                overlap.contradiction = f"WAL entry {index} does not match revision {overlap.lowest_start}"
             return False
         if len(before) > _MOST_POSITIONS:
             before, self._is_pruned = dict(islice(before.items(), _MOST_POSITIONS)), True
@@ -476,7 +476,7 @@ class _Survivors:
                 if fits and is_sure:
                     overlap.lowest_start = self._highest = item.mod_revision
             if is_sure and not fits:
-                overlap.contradiction = f"entry {index} of the log does not fit the last record of its key"
+                overlap.contradiction = f"WAL entry {index} does not match the last record for its key"
                 return False
             overlap.is_excused |= has_access_changed and write.is_unconditional and not fits
             overlap.missing += not fits and write.is_unconditional and outcome is _Outcome.PROBABLY_ALLOWED
@@ -490,7 +490,7 @@ class _Survivors:
         for key in self._state.keys(KeyRange(b"", None)):
             revision = (self._state.index.find(key) or 0) >> MAIN_SHIFT
             if self._highest < revision < self._state.compact_revision and key not in self._settled:
-                self._overlap.contradiction = f"the log does not have the write of revision {revision}"
+                self._overlap.contradiction = f"the WAL does not contain the write for revision {revision}"
                 return
 
     def _note_deletions(self, write: _Write) -> None:

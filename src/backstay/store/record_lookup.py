@@ -48,7 +48,7 @@ class RecordLookup:
                 self._earlier_versions = before.versions, len(before.pages)
         for least, number in leaves:
             if self.pages and (len(least) < KEY_SIZE or int.from_bytes(least[:8]) < self._starts[-1]):
-                raise FormatError("the pages of bucket `key` are not in order", offset=number * self._page_size)
+                raise FormatError("the pages in bucket `key` are out of order", offset=number * self._page_size)
             self._starts.append(int.from_bytes(least[:8]) if self.pages else 0)
             self.pages.append(number)
         self._find = native.extension.find_record if native.absent is None and self.pages else None
@@ -135,7 +135,7 @@ class RecordLookup:
         try:
             start = element + _ELEMENT(self._buffer, element)[1]
         except struct.error:
-            raise FormatError(f"page {number} is cut off by the end of the file", offset=element) from None
+            raise FormatError(f"page {number} is truncated at the end of the file", offset=element) from None
         return self._buffer[start : start + KEY_SIZE]
 
     def _in_leaf(self, number: int, wanted: bytes) -> tuple[int, int] | None:
@@ -143,7 +143,9 @@ class RecordLookup:
         try:
             own_number, flags, count, overflow = _HEADER(buffer, offset)
             if own_number != number or flags != layout.FLAG_LEAF:
-                raise FormatError(f"page {number} is no longer a leaf page: the file was changed", offset=offset)
+                raise FormatError(
+                    f"page {number} is no longer a leaf page, so the file has been modified", offset=offset
+                )
             low, high = 0, count
             first = offset + layout.HEADER_SIZE
             while low < high:
@@ -158,10 +160,10 @@ class RecordLookup:
                     value_start = key_start + key_size
                     value_end = value_start + value_size
                     if value_end > min(offset + (overflow + 1) * self._page_size, len(buffer)):
-                        raise FormatError(f"an element of page {number} ends outside the page", offset=offset)
+                        raise FormatError(f"an element of page {number} extends beyond the page", offset=offset)
                     return value_start, value_end
                 else:
                     high = middle
         except struct.error:
-            raise FormatError(f"page {number} is cut off by the end of the file", offset=offset) from None
+            raise FormatError(f"page {number} is truncated at the end of the file", offset=offset) from None
         return None

@@ -73,22 +73,23 @@ INVALID_TOKEN = _refusal("Unauthenticated", "invalid auth token")
 
 NO_PASSWORD_USER = Refusal("Unknown", "auth: authentication failed, password was given for no password user")
 READ_ONLY = Refusal(
-    "FailedPrecondition", "backstay: this backup is served read-only; to change data, restore it and serve the result"
+    "FailedPrecondition",
+    "backstay: this backup is served read-only; to modify the data, restore the backup and serve the restored directory",
 )
 SEALED_WITH_OUR_KEY = Refusal(
     "FailedPrecondition",
-    "backstay: the value is already encrypted with a key of this store; an API server uses the key too: take the key file from one "
-    "of them",
+    "backstay: the value is already encrypted with one of this server's keys, which an API server is also using; "
+    "stop using the key file for one of them",
 )
 
 
 def sealed_with_lost_key(name: str) -> Refusal:
     """The refusal to read a value whose key is lost."""
     return Refusal(
-        "DataLoss", f"backstay: the value is encrypted with the key {name}, which was given up with --without-key"
+        "DataLoss", f"backstay: the value is encrypted with the key {name}, which was discarded with --without-key"
     )
 
 
-UNKNOWN_REQUEST = Refusal("Unimplemented", "backstay: this release does not support the request")
-UNKNOWN_ACTION = Refusal("InvalidArgument", "backstay: the alarm action is unknown")
+UNKNOWN_REQUEST = Refusal("Unimplemented", "backstay: this version does not support the request")
+UNKNOWN_ACTION = Refusal("InvalidArgument", "backstay: unknown alarm action")
 """etcd crashes on such an action, and on every restart that replays it."""

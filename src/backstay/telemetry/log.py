@@ -78,7 +78,7 @@ def log_result(
     if is_failure:
         log.info("%s failed after %.3f s: %s", request, seconds, result)
     elif seconds >= SLOW_SECONDS:
-        log.info("%s was slow, %.3f s: %s", request, seconds, result)
+        log.info("%s was slow (%.3f s): %s", request, seconds, result)
     else:
         log.debug("%s took %.3f s: %s", request, seconds, result)
 

@@ -11,15 +11,15 @@ _log = logging.getLogger(__name__)
 _PLAIN_WORDS = {
     "building the file": "building the database file",
     "checking": "checking the database",
-    "computing the file": "computing the checksum that a restore must give",
-    "deleting": "deleting expired backups, if there are any",
+    "computing the file": "computing the expected checksum of the restored data",
+    "deleting": "deleting any expired backups",
     "hashing": "computing the checksums",
     "hashing BACKUP": "comparing the checksums of BACKUP",
     "merging BACKUP": "checking the keys and revisions of BACKUP",
     "opening BACKUP": "reading the contents of BACKUP",
     "proving": "comparing the result with the stored checksums",
     "reading runs": "reading the backup",
-    "reading the tree": "reading the structure of the database",
+    "reading the tree": "reading the database structure",
     "receiving": "receiving the snapshot",
     "sealing": "encrypting",
 }
@@ -93,5 +93,5 @@ class LoggedProgress:
     def _end_phase(self) -> None:
         if self._phase:
             size = f", {self._done_bytes} bytes" if self._done_bytes else ""
-            _log.info("%s: ended after %.3f s%s", self._phase, time.monotonic() - self._started, size)
+            _log.info("%s: finished in %.3f s%s", self._phase, time.monotonic() - self._started, size)
         self._phase = ""

@@ -51,7 +51,7 @@ class ContractBroken(AssertionError):
     def __init__(self, location: str, broken: dict[str, str]) -> None:
         self.broken = broken
         lines = "".join(f"\n  {promise}: {seen}" for promise, seen in broken.items())
-        super().__init__(f"{location} does not keep these promises:{lines}")
+        super().__init__(f"{location} does not meet these requirements:{lines}")
 
 
 def check_blob_store(make: Callable[[], BlobStore]) -> None:
@@ -74,13 +74,13 @@ def _stored_content_can_be_read(store: BlobStore) -> None:
     require(read_all(store, "one", limit_bytes=100) == b"content", "get returns the content")
     found = store.stat("one")
     require((found.name, found.size) == ("one", 7), f"stat returns name and size, not {found}")
-    require(found.modified.tzinfo is not None, "the time has a time zone")
+    require(found.modified.tzinfo is not None, "the timestamp includes a time zone")
 
 
 def _an_object_may_be_empty(store: BlobStore) -> None:
-    require(store.put("empty", b"") == 0, "put returns the size 0")
-    require(b"".join(store.get("empty")) == b"", "get returns nothing")
-    require(store.stat("empty").size == 0, "stat gives the size 0")
+    require(store.put("empty", b"") == 0, "put returns size 0")
+    require(b"".join(store.get("empty")) == b"", "get returns empty content")
+    require(store.stat("empty").size == 0, "stat returns size 0")
 
 
 def _a_stream_is_stored_like_bytes(store: BlobStore) -> None:
@@ -88,9 +88,9 @@ def _a_stream_is_stored_like_bytes(store: BlobStore) -> None:
     require(store.put("stream", stream_of(content)) == len(content), "put returns the size of a stream")
     require(
         store.put("function", lambda: stream_of(content)) == len(content),
-        "put returns the size of the stream that a function returns",
+        "put returns the size of a stream provided by a function",
     )
-    require(store.put("view", memoryview(content)) == len(content), "put accepts a memoryview, and returns its size")
+    require(store.put("view", memoryview(content)) == len(content), "put accepts a memoryview and returns its size")
     for name in ("stream", "function", "view"):
         require(b"".join(store.get(name)) == content, f"get returns the content of `{name}` unchanged")
 
@@ -113,14 +113,17 @@ def _a_range_returns_exactly_that_part(store: BlobStore) -> None:
     ):
         end = size if length is None else offset + length
         part = b"".join(store.get("ranges", offset=offset, length=length))
-        require(part == content[offset:end], f"get returned {len(part)} wrong bytes: {offset=}, {length=}")
+        require(
+            part == content[offset:end],
+            f"get returned {len(part)} incorrect bytes: offset={offset!r}, length={length!r}",
+        )
 
 
 def _an_existing_object_is_not_overwritten(store: BlobStore) -> None:
     store.put("taken", b"first")
     refuses(errors.BlobExists, lambda: store.put("taken", b"second"))
     refuses(errors.BlobExists, lambda: store.put("taken", stream_of(b"third")))
-    require(b"".join(store.get("taken")) == b"first", "the first content stays")
+    require(b"".join(store.get("taken")) == b"first", "the original content is preserved")
 
 
 def _only_one_of_several_writers_creates_an_object(store: BlobStore) -> None:
@@ -142,19 +145,19 @@ def _only_one_of_several_writers_creates_an_object(store: BlobStore) -> None:
         thread.join()
     winners = [outcome for outcome in outcomes if outcome.startswith("writer")]
     losers = set(outcomes) - set(winners)
-    require(len(winners) == 1, f"one writer wins, here: {sorted(outcomes)}")
+    require(len(winners) == 1, f"exactly one writer succeeds; got {sorted(outcomes)}")
     require(
         losers <= {errors.BlobExists.kind.code, errors.StorageBusy.kind.code},
-        f"the others get BLOB_EXISTS: {sorted(losers)}",
+        f"the other writers fail with BLOB_EXISTS: {sorted(losers)}",
     )
-    require(b"".join(store.get("race")).decode() == winners[0], "the store has the winner's content")
+    require(b"".join(store.get("race")).decode() == winners[0], "the store contains the successful writer's content")
 
 
 def _an_object_is_replaced_on_request(store: BlobStore) -> None:
     store.put("replaced", b"a longer first content")
     store.put("replaced", b"second", create_only=False)
-    require(b"".join(store.get("replaced")) == b"second", "the store has the new content")
-    require(store.stat("replaced").size == 6, "the store has the new size")
+    require(b"".join(store.get("replaced")) == b"second", "the store contains the new content")
+    require(store.stat("replaced").size == 6, "the store reports the new size")
 
 
 def _a_failed_stream_leaves_no_object(store: BlobStore) -> None:
@@ -168,15 +171,15 @@ def _a_failed_stream_leaves_no_object(store: BlobStore) -> None:
     for create_only in (True, False):
         try:
             store.put("broken", breaking(), create_only=create_only)
-            raise AssertionError("put must raise the exception of the stream that it reads")
+            raise AssertionError("put must propagate an exception raised by its input stream")
         except Broken:
             refuses(errors.BlobNotFound, lambda: store.stat("broken"))
-            require(not store.list(), "nothing is listed")
+            require(not store.list(), "the listing is empty")
     store.put("kept", b"old")
     try:
         store.put("kept", breaking(), create_only=False)
     except Broken:
-        require(b"".join(store.get("kept")) == b"old", "the old content stays")
+        require(b"".join(store.get("kept")) == b"old", "the old content is preserved")
 
 
 def _content(store: BlobStore, name: str, offset: int = 0, length: int | None = None) -> bytes:
@@ -203,19 +206,22 @@ def _deleting_a_missing_object_succeeds(store: BlobStore) -> None:
     store.delete("never/was")
     store.delete("folder")
     refuses(errors.BlobNotFound, lambda: store.stat("folder/gone"))
-    require([blob.name for blob in store.list()] == ["folder/stays"], "the other blob stays")
+    require([blob.name for blob in store.list()] == ["folder/stays"], "the other blob is preserved")
     store.put("folder/gone", b"again")
-    require(b"".join(store.get("folder/gone")) == b"again", "the name is free again")
+    require(b"".join(store.get("folder/gone")) == b"again", "the name can be reused")
 
 
 def _a_listing_is_complete_and_sorted(store: BlobStore) -> None:
     names = ["a", "a-b", "a.b", "a0", "a_b", "b/c/d", "b/c.d", "b/c-d", "b/cd", "b/e", "b.x", "B", "z+=@,-/y"]
-    require(not store.list(), "an empty store has an empty listing")
+    require(not store.list(), "an empty store returns an empty listing")
     for name in names:
         store.put(name, name.encode())
     listed = store.list()
-    require([blob.name for blob in listed] == sorted(names), f"all names, sorted: {[blob.name for blob in listed]}")
-    require(all(blob.size == len(blob.name) for blob in listed), "the listing has the sizes")
+    require(
+        [blob.name for blob in listed] == sorted(names),
+        f"the listing contains all names in sorted order: {[blob.name for blob in listed]}",
+    )
+    require(all(blob.size == len(blob.name) for blob in listed), "the listing includes the sizes")
     for prefix in ("a", "a.", "b", "b/", "b/c", "b/c/", "b/c/d", "b/c/d/", "z+", "none", "b/none/"):
         found = [blob.name for blob in store.list(prefix)]
         require(found == sorted(name for name in names if name.startswith(prefix)), f"`{prefix}` finds {found}")
@@ -229,16 +235,16 @@ def _an_invalid_name_is_refused(store: BlobStore) -> None:
         refuses(errors.BlobNameInvalid, partial(store.delete, name))
     longest = "/".join(["x" * LONGEST_PART] * 2 + ["y" * (LONGEST_NAME - 2 * LONGEST_PART - 2)])
     store.put(longest, b"x")
-    require([blob.name for blob in store.list()] == [longest], "a name of the greatest length is valid")
+    require([blob.name for blob in store.list()] == [longest], "a name of the maximum length is valid")
 
 
 def _a_reader_may_stop_early(store: BlobStore) -> None:
     store.put("large", large_content())
     with closing(store.get("large")) as chunks:
-        require(next(chunks)[:4] == large_content()[:4], "the first chunk is the beginning")
+        require(next(chunks)[:4] == large_content()[:4], "the first chunk contains the start of the object")
     unused = store.get("large")
     unused.close()
-    require(store.stat("large").size == LARGE_BYTES, "the store goes on working")
+    require(store.stat("large").size == LARGE_BYTES, "the store remains usable")
 
 
 def _a_locked_object_is_kept_until_its_date(store: BlobStore) -> None:
@@ -250,16 +256,16 @@ def _a_locked_object_is_kept_until_its_date(store: BlobStore) -> None:
     except errors.BackstayError as problem:
         require(
             isinstance(problem, errors.LockUnsupported),
-            f"a store that cannot lock raises LOCK_UNSUPPORTED, not {problem}",
+            f"a store without lock support raises LOCK_UNSUPPORTED, not {problem}",
         )
-        require(store.features().locks is not Answer.YES, "a store that declares locks must support them")
+        require(store.features().locks is not Answer.YES, "a store that declares lock support must provide it")
         refuses(errors.LockUnsupported, lambda: store.locked_until("locked"))
         store.delete("locked")
         return
-    require(store.features().locks is not Answer.NO, "a store that supports locks must not declare that it has none")
-    require(store.locked_until("locked") == until, "the store returns the date of a lock")
+    require(store.features().locks is not Answer.NO, "a store that supports locks must not declare them unsupported")
+    require(store.locked_until("locked") == until, "the store returns the expiry date of a lock")
     store.lock("locked", now + timedelta(seconds=1))
-    require(store.locked_until("locked") == until, "a lock is never made shorter")
+    require(store.locked_until("locked") == until, "a lock is never shortened")
     refuses(errors.BlobLocked, lambda: store.delete("locked"))
     require(read_all(store, "locked", limit_bytes=10) == b"1", "the object still exists")
     refuses(errors.BlobNotFound, lambda: store.lock("nothing", until))
@@ -270,7 +276,7 @@ def _a_locked_object_is_kept_until_its_date(store: BlobStore) -> None:
         return all(blob.name != "locked" for blob in store.list())
 
     is_deleted = wait_until(delete, SystemClock(), timeout=5 * LOCK_SECONDS, interval=POLL_SECONDS)
-    require(is_deleted, "an object can be deleted after the date of its lock")
+    require(is_deleted, "an object can be deleted after its lock expires")
     store.put("locked", b"2", create_only=False)
     require(store.locked_until("locked") is None, "a new object does not inherit the lock of a deleted one")
 

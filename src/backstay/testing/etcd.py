@@ -135,7 +135,7 @@ class Etcd:
     def wait(self) -> int:
         """Wait until the child has ended, and return its exit status: -9 after SIGKILL."""
         if not isinstance(self._serving, ChildServing):
-            raise ValueError("this etcd runs on a thread, which has no exit status: omit in_process=True")
+            raise ValueError("this etcd runs in a thread and does not have an exit status; omit in_process=True")
         return self._serving.wait()
 
     def stop(self) -> None:

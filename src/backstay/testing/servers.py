@@ -112,11 +112,13 @@ class ChildServing:
                 break
         ended = process.poll()
         what = (
-            f"the process ended with exit status {ended}"
+            f"the process exited with status {ended}"
             if ended is not None
-            else f"the store was not ready within {seconds:.0f} s"
+            else f"the server did not become ready within {seconds:.0f} s"
         )
-        raise errors.StoreNotStarted("the store did not start", where=str(self._log), why=f"{what}\n{self._said()}")
+        raise errors.StoreNotStarted(
+            "the embedded server failed to start", where=str(self._log), why=f"{what}\n{self._said()}"
+        )
 
     def _said(self) -> str:
         return "\n".join(self._log.read_text(errors="replace").splitlines()[-_LAST_LINES:])
@@ -124,7 +126,7 @@ class ChildServing:
     def wait(self) -> int:
         """Wait until the process has ended, and return its exit status."""
         if self._process is None:
-            raise ValueError("the store is not running")
+            raise ValueError("the embedded server is not running")
         return self._process.wait(STOP_SECONDS)
 
     def stop(self) -> None:

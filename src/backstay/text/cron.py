@@ -61,7 +61,7 @@ def parse_cron(text: str) -> Cron:
         text = f"{int(found[2])} {int(found[1])} * * *"
     plain = read_schedule(text)
     if _EVERY.fullmatch(plain):
-        raise ValueError("it has no fixed times")
+        raise ValueError("the schedule does not run at fixed times")
     fields = _SPELT.get(plain, plain).split()
     minutes, hours, days, months, weekdays = (
         frozenset(_numbers(field, *spec)) for field, spec in zip(fields, _FIELDS, strict=True)
@@ -81,17 +81,21 @@ def read_schedule(text: str) -> str:
     if f"@{plain.lower()}" in _WORDS:
         return f"@{plain.lower()}"
     if fields and "=" in fields[0]:
-        raise ValueError("a CronJob has no time zone in its schedule: set `spec.timeZone` in the manifest")
+        raise ValueError("a CronJob schedule cannot include a time zone; set `spec.timeZone` in the manifest instead")
     if len(fields) == len(_FIELDS) + 1 and fields[4] == "?":
-        raise ValueError(f"it has six fields, but Kubernetes has none for years: write `{' '.join(fields[:5])}`")
+        raise ValueError(
+            f"it has six fields, but Kubernetes does not support a year field; use `{' '.join(fields[:5])}`"
+        )
     if len(fields) == len(_FIELDS) + 1:
-        raise ValueError(f"it has six fields, but Kubernetes has none for seconds: write `{' '.join(fields[1:])}`")
+        raise ValueError(
+            f"it has six fields, but Kubernetes does not support a seconds field; use `{' '.join(fields[1:])}`"
+        )
     if len(fields) != len(_FIELDS):
-        raise ValueError("it needs five fields: minute, hour, day, month and weekday, such as `0 * * * *`")
+        raise ValueError("expected five fields (minute, hour, day, month and weekday), such as `0 * * * *`")
     for field, (name, least, most) in zip(fields, _FIELDS, strict=True):
         for part in field.split(","):
             if not _PART.fullmatch(part) or not _is_span(part, name, least, most):
-                raise ValueError(f"`{part}` is not a valid {name}: numbers from {least} to {most} are allowed")
+                raise ValueError(f"`{part}` is not a valid {name}; expected a number from {least} to {most}")
     if "7" in fields[4]:  # cron has 0 and 7 for Sunday, Kubernetes only 0
         return " ".join((*fields[:4], _with_sunday_as_zero(fields[4])))
     return plain

@@ -49,9 +49,7 @@ def with_iso_date(text: str) -> str:
         return text
     plain = _SHORT_HOUR.sub(r"0\1", with_24_hours(plain.replace(" at ", " ", 1)))
     if (found := _ZONE.fullmatch(plain)) and found[2] not in ("UTC", "GMT"):
-        raise ValueError(
-            f"{found[2]} can stand for several time zones: write the offset, such as {found[1].strip()}+01:00"
-        )
+        raise ValueError(f"the time zone {found[2]} is ambiguous; specify an offset, such as {found[1].strip()}+01:00")
     return plain
 
 
@@ -61,7 +59,7 @@ def with_24_hours(text: str) -> str:
     def converted(found: re.Match[str]) -> str:
         hour = int(found[1])
         if not 1 <= hour <= 12:
-            raise ValueError(f"{found[0]} is not a time of day")
+            raise ValueError(f"{found[0]} is not a valid time of day")
         return f"{hour % 12 + 12 * (found[4].lower() == 'p'):02}{found[2] or ':00'}{found[3] or ''}"
 
     return _HALF_DAY.sub(converted, text)
@@ -78,5 +76,5 @@ def _of_slashes(found: re.Match[str]) -> str:
     """An American date. Its first number is the month, but in other countries it is the day."""
     month, day, year = int(found[1]), int(found[2]), found[3]
     if day <= 12 and month != day:
-        raise ValueError(f"{found[0]} is ambiguous: write {year}-{month:02}-{day:02} or {year}-{day:02}-{month:02}")
+        raise ValueError(f"{found[0]} is ambiguous; use {year}-{month:02}-{day:02} or {year}-{day:02}-{month:02}")
     return f"{year}-{month:02}-{day:02}"

@@ -17,7 +17,7 @@ _SECONDS = {"w": 7 * 86400, "d": 86400, "h": 3600, "m": 60, "s": 1}
 """The seconds of each unit with a fixed length, longest unit first."""
 _PART = re.compile(r"\s*(\d{1,9})(?:[.,](\d{1,3}))?\s*([a-z]+)", re.ASCII)
 _MOST = 99999
-_EXAMPLES = "write it as 15m, 6h, 30d, 4w, 1mo or 1y"
+_EXAMPLES = "use a duration such as 15m, 6h, 30d, 4w, 1mo or 1y"
 
 
 class Length(NamedTuple):
@@ -52,13 +52,13 @@ def read_length(text: str) -> Length:
     parts = _parts(plain.lower())
     if parts and re.search(r"\d\s*M$", plain, re.ASCII):
         number = parts[-1][0]
-        raise InvalidLength(f"{text!r} can be minutes or months", f"write {number}min or {number}mo")
+        raise InvalidLength(f"{text!r} could mean minutes or months", f"use {number}min or {number}mo")
     if parts is None:
-        what = "has no unit" if plain.isdecimal() else "is not a length of time"
+        what = "is missing a unit" if plain.isdecimal() else "is not a valid duration"
         raise InvalidLength(f"{text!r} {what}", _EXAMPLES)
     found = _in_one_unit(parts)
     if found is None or not 0 < found.number <= _MOST:
-        raise InvalidLength(f"{text!r} must be one whole number from 1 to {_MOST} with one unit", _EXAMPLES)
+        raise InvalidLength(f"{text!r} must be an integer from 1 to {_MOST} followed by a single unit", _EXAMPLES)
     return found
 
 

@@ -43,7 +43,7 @@ def switch(text: str) -> bool:
         return True
     if text in FALSE_WORDS:
         return False
-    raise ValueError(f"{text!r} is neither true nor false")
+    raise ValueError(f"{text!r} is not a valid boolean")
 
 
 def signed(text: str) -> int:
@@ -52,9 +52,9 @@ def signed(text: str) -> int:
     try:
         value = int(text, _BASES.get(body[:2], 10))
     except ValueError:
-        raise ValueError(f"{text!r} is not a whole number") from None
+        raise ValueError(f"{text!r} is not an integer") from None
     if not -(1 << _SIGNED_BITS) <= value < 1 << _NUMBER_BITS:
-        raise ValueError(f"{text!r} is too large or too small for a 64-bit number")
+        raise ValueError(f"{text!r} is out of range for a 64-bit integer")
     return value
 
 
@@ -62,7 +62,7 @@ def number(text: str) -> int:
     """A whole number of 64 bits that is not negative."""
     value = signed(text)
     if value < 0:
-        raise ValueError(f"{text!r} is negative")
+        raise ValueError(f"{text!r} must not be negative")
     return value
 
 
@@ -89,17 +89,17 @@ def url(text: str) -> Url:
         raise ValueError(f"{text!r} does not begin with http://, https://, unix:// or unixs://")
     if scheme.startswith("unix"):
         if not rest:
-            raise ValueError(f"{text!r} does not contain the path of a socket")
+            raise ValueError(f"{text!r} does not contain a socket path")
         return Url(scheme, path=rest)
     parts = urlsplit(text)
     try:
         host, port = parts.hostname, parts.port
     except ValueError as problem:
-        raise ValueError(f"{text!r} has no usable port: {problem}") from None
+        raise ValueError(f"{text!r} does not contain a valid port: {problem}") from None
     if port is None or "@" in parts.netloc:
-        raise ValueError(f"{text!r} is not of the form {scheme}://HOST:PORT")
+        raise ValueError(f"{text!r} is not in the format {scheme}://HOST:PORT")
     if parts.path or parts.query or parts.fragment:
-        raise ValueError(f"{text!r} must end after the port")
+        raise ValueError(f"{text!r} must not contain anything after the port")
     return Url(scheme, host or "", port)
 
 
@@ -110,5 +110,5 @@ def binding(address: Url) -> Url:
     try:
         ipaddress.ip_address(address.host.partition("%")[0])
     except ValueError:
-        raise ValueError(f"{address.text!r} must contain an IP address of this host, not a host name") from None
+        raise ValueError(f"{address.text!r} must contain one of this host's IP addresses, not a host name") from None
     return address

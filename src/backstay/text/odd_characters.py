@@ -2,14 +2,14 @@
 
 SAVE_AS_UTF_8 = "save the file as UTF-8"
 _ODD = (
-    ("\0", "a zero byte, like a binary or UTF-16 file", SAVE_AS_UTF_8),
-    ("\u00a0", "a no-break space", "write an ordinary one"),
-    ("\u200b", "an invisible character", "write the line again"),
-    ("```", "the fence of a code block", "remove it"),
+    ("\0", "a NUL byte, which suggests a binary or UTF-16 file", SAVE_AS_UTF_8),
+    ("\u00a0", "a no-break space", "replace it with a regular space"),
+    ("\u200b", "an invisible character", "retype the line"),
+    ("```", "a Markdown code fence", "remove it"),
     ("{{", "a placeholder", "the template was not filled in"),
     ("${", "a placeholder", "the template was not filled in"),
-    ("\u201c", "typographic quotes", 'write "'),
-    ("\u201d", "typographic quotes", 'write "'),
+    ("\u201c", "typographic quotes", 'use straight quotes (")'),
+    ("\u201d", "typographic quotes", 'use straight quotes (")'),
 )
 
 

@@ -10,10 +10,10 @@ _POWERS = ("", "K", "M", "G", "T", "P")
 def read_size(text: str) -> int:
     """The number of bytes. `K`, `M` and `G` are powers of 1000, `Ki`, `Mi` and `Gi` powers of 1024. Raises `ValueError`."""
     if re.fullmatch(r"\d+m", text.strip(), re.ASCII):  # Kubernetes' suffix for thousandths
-        raise ValueError(f"{text!r} means thousandths of a byte: write {text.strip()[:-1]}Mi")
+        raise ValueError(f"{text!r} means thousandths of a byte; use {text.strip()[:-1]}Mi")
     found = _SIZE.fullmatch(text.strip().upper())
     if found is None or (found[4] and not found[3]):
-        raise ValueError(f"{text!r} is not a size: write it as 512MiB or 16GiB")
+        raise ValueError(f"{text!r} is not a valid size; use a value such as 512MiB or 16GiB")
     base = 1024 if found[4] else 1000
     size = Fraction(f"{found[1]}.{found[2] or 0}") * base ** _POWERS.index(found[3])
     if size.denominator != 1:

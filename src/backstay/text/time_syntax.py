@@ -54,7 +54,9 @@ class NotYetToday(ValueError):
     """A time of day without a date that is still in the future. `clock` is that time as it was typed, with its zone."""
 
     def __init__(self, clock: str) -> None:
-        super().__init__(f"that time has not come yet today; for the day before, write `yesterday {clock}`")
+        super().__init__(
+            f"that time is later today, which is in the future; for the previous day, use `yesterday {clock}`"
+        )
         self.clock = clock
 
 
@@ -102,7 +104,7 @@ def read_time(text: str) -> Span | None:
     try:
         return Span(begin.astimezone(UTC), length)
     except OverflowError as problem:
-        raise ValueError("the year must be from 1 to 9999") from problem
+        raise ValueError("the year must be between 1 and 9999") from problem
 
 
 def lacks_zone(text: str) -> bool:
@@ -180,7 +182,7 @@ def _days_ago(word: str, now: datetime, *, is_last: bool) -> int | None:
         return None
     days = (now.astimezone(UTC).weekday() - number) % 7
     if days == 0 and not is_last:
-        raise ValueError(f"today is {_WEEKDAYS[number].title()} (UTC): write `today` or `last {word}`")
+        raise ValueError(f"today is {_WEEKDAYS[number].title()} (UTC); use `today` or `last {word}`")
     return days or 7
 
 

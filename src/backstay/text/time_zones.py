@@ -14,7 +14,9 @@ def read_zone(name: str) -> tzinfo:
     try:
         return ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError) as problem:
-        raise ValueError(f"this host has no time zone called {name!r}; write a name such as Europe/Berlin") from problem
+        raise ValueError(
+            f"the time zone {name!r} was not found on this host; use a name such as Europe/Berlin"
+        ) from problem
 
 
 def local_zone_name(environment: Mapping[str, str], root: Path) -> str:

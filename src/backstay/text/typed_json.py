@@ -54,7 +54,7 @@ def _check_shape(stored: Any, understood: Any, where: str) -> None:
     if isinstance(stored, dict):
         for name, item in stored.items():
             if name not in understood:
-                raise ValueError(f"`{where}` has the unknown field `{name}`")
+                raise ValueError(f"`{where}` contains an unknown field: `{name}`")
             _check_shape(item, understood[name], f"{where}.{name}")
     elif isinstance(stored, list):
         if len(stored) != len(understood):

@@ -53,7 +53,7 @@ def size_text(size_bytes: int) -> str:
 def duration_seconds(text: str) -> float:
     """The seconds of a duration in Go's notation (`5s`, `1m30s`, `500ms`, `0`). Raises ValueError with the reason."""
     if text.startswith("-"):
-        raise ValueError(f"{text!r} is negative")
+        raise ValueError(f"{text!r} must not be negative")
     body = text.removeprefix("+")
     if body == "0":
         return 0.0
@@ -63,7 +63,7 @@ def duration_seconds(text: str) -> float:
         position = part.end()
     if position < len(body) or not body:
         missing = body[position:].replace(".", "").isdigit()
-        raise ValueError(f"{text!r} has no unit" if missing else f"{text!r} is not a duration")
+        raise ValueError(f"{text!r} is missing a unit" if missing else f"{text!r} is not a valid duration")
     return seconds
 
 

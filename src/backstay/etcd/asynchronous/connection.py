@@ -139,7 +139,7 @@ class AsyncConnection:
         """Ping a silent server while calls are running. If it stays silent, close the connection."""
         silence = self._loop.time() - self._heard
         if self._session.has_silent_ping and silence >= self._patience_seconds:
-            self.close(f"the server did not answer a ping within {self._patience_seconds:g} s")
+            self.close(f"the server did not respond to a ping within {self._patience_seconds:g} s")
             return
         pause = self._interval_seconds - silence
         if pause <= 0:
@@ -193,7 +193,7 @@ class AsyncRunningCall(Call):
         if not await self.wait(patience_seconds if self._ends is None else self._ends - now):
             self.cancel()
             seconds = self._seconds or patience_seconds or 0
-            raise CallFailed(StatusCode.DEADLINE_EXCEEDED, f"no answer within {seconds:g} s")
+            raise CallFailed(StatusCode.DEADLINE_EXCEEDED, f"no response within {seconds:g} s")
         if self._end:
             return self._at_end()
         arrived = self._arrived.popleft()

@@ -48,7 +48,7 @@ class AsyncCandidate:
                 if (header := (await self._advance(value, ends))) is not None:
                     Worker(self._guard, "backstay-lock")
                     return header
-                why = "another client holds it"
+                why = "it is held by another client"
             except errors.BackstayError as problem:
                 if _NO_LEASE in problem.why:
                     break
@@ -58,18 +58,18 @@ class AsyncCandidate:
                 await pause(RETRY_SECONDS)
             if time.monotonic() >= ends:
                 raise WaitTimeout(
-                    f"the lock or leadership `{self._name}` was not acquired within {wait_seconds:g} s",
+                    f"could not acquire the lock or leadership `{self._name}` within {wait_seconds:g} s",
                     why=why,
-                    next_step="try again later, or wait longer with `wait=`",
+                    next_step="try again later, or increase the timeout with `wait=`",
                 )
-        raise self._ended("while the client waited for the lock or the election")
+        raise self._ended("while it was waiting for the lock or election")
 
     async def proclaim(self, value: bytes) -> None:
         """Change the value of the leader without a new election. Raises `SessionEnded` if it is no longer the leader."""
         put = Operation.put(self.key, value, lease=self.session.lease_id)
         if not (await self.session.client.kv.txn((self.is_there,), (put,))).succeeded:
             self.session.end()
-            raise self._ended("and it is no longer the leader")
+            raise self._ended("and is no longer the leader")
 
     async def check(self) -> bool:
         """Whether this candidate's key exists, and the session is not lost. Asks etcd, and raises the errors of the client."""
@@ -149,7 +149,7 @@ class AsyncCandidate:
 
     def _ended(self, when: str) -> errors.BackstayError:
         return errors.SessionEnded(
-            f"the lease or the key of this client has ended {when}", where=self.key.decode("utf-8", "replace")
+            f"this client lost its lease or key {when}", where=self.key.decode("utf-8", "replace")
         )
 
 

@@ -76,7 +76,7 @@ class AsyncSession:
     def lease_id(self) -> LeaseId:
         """The id that etcd gave the lease. Raises `Usage` before that: with the id 0, a key would never expire."""
         if self._lease_id is None:
-            raise errors.Usage("the lease was not granted yet", next_step="use the lease inside its `with` block")
+            raise errors.Usage("the lease has not been granted yet", next_step="use the lease inside its `with` block")
         return self._lease_id
 
     @property

@@ -50,7 +50,9 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
                 self._chunks += chunks_of(await stream.arrived(self._idle_seconds))
             except StopAsyncIteration:
                 if self._remaining != 0:
-                    raise _broken(stream.link.endpoint, "etcd closed the stream before it had sent all bytes") from None
+                    raise _broken(
+                        stream.link.endpoint, "etcd closed the stream before sending the complete snapshot"
+                    ) from None
                 raise
             except CallFailed as problem:
                 self._after(problem, stream)
@@ -72,8 +74,8 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
             raise errors.DeadlineExceeded(
                 "etcd stopped sending the snapshot",
                 where=str(endpoint),
-                why=f"no data arrived for {self._idle_seconds:g} s",
-                next_step="check the member's health and the network; `snapshot save` waits longer with --stream-timeout",
+                why=f"no data was received for {self._idle_seconds:g} s",
+                next_step="check the member's health and the network; for `snapshot save`, you can increase --stream-timeout",
             ) from problem
         if self._remaining is None and self._may_renew_token:
             self._may_renew_token = False
@@ -102,12 +104,12 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
 def _unreadable(endpoint: Endpoint | None) -> errors.BackstayError:
     """If etcd cannot read its file, older releases send empty chunks without end."""
     return errors.StreamBroken(
-        "etcd cannot read its database for the snapshot",
+        "etcd cannot read its database to create the snapshot",
         where=str(endpoint),
-        why="etcd sends no data, although bytes remain; somebody may have deleted or replaced its database",
+        why="etcd reports remaining bytes but is not sending any data; its database file may have been deleted or replaced",
         next_step=advice("do not restart this etcd yet; run `sudo backstay doctor` on its host"),
     )
 
 
 def _broken(endpoint: Endpoint, why: str) -> errors.BackstayError:
-    return errors.StreamBroken("the transfer of the snapshot was interrupted", where=str(endpoint), why=why)
+    return errors.StreamBroken("the snapshot transfer was interrupted", where=str(endpoint), why=why)

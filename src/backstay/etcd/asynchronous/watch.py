@@ -61,7 +61,7 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
                 stream = self._stream or await self._open()
                 response = await self._receive(stream, ends)
             except StopAsyncIteration:
-                await self._pause(errors.StreamBroken("etcd closed the stream of a watch"))
+                await self._pause(errors.StreamBroken("etcd closed the watch stream"))
             except CallFailed as problem:
                 await self._after(problem)
             except errors.BackstayError as problem:

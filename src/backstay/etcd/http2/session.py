@@ -178,7 +178,7 @@ class Session:
             start = at + HEADER_BYTES
             end = start + (high << 8 | low)
             if end - start > frames.LARGEST_FRAME or (kind != frames.SETTINGS and not self.is_ready):
-                raise ProtocolError("the server did not answer in HTTP/2")
+                raise ProtocolError("the server did not respond with HTTP/2")
             if end > size:
                 break
             at = end
@@ -191,7 +191,10 @@ class Session:
                     receiving.add(call)
                     if flags & frames.END_STREAM:
                         self._deliver(call)
-                        self._end(call, CallFailed(StatusCode.INTERNAL, "the server ended the call without a status"))
+                        self._end(
+                            call,
+                            CallFailed(StatusCode.INTERNAL, "the server closed the stream without sending a status"),
+                        )
             else:
                 if kind in (frames.HEADERS, frames.RST_STREAM) and (call := self._calls.get(stream)) is not None:
                     self._deliver(call)  # the caller must get the messages before the end of the call
@@ -212,7 +215,7 @@ class Session:
             self._collect(flags, stream, flags & frames.END_STREAM, block[5:] if flags & frames.PRIORITY else block)
         elif kind == frames.CONTINUATION:
             if self._block is None or self._block[0] != stream:
-                raise ProtocolError("the server sent a CONTINUATION frame without a HEADERS frame before it")
+                raise ProtocolError("the server sent a CONTINUATION frame without a preceding HEADERS frame")
             self._collect(flags, stream, self._block[1], payload)
         elif kind == frames.RST_STREAM:
             self._reset(stream, _number(payload))
@@ -229,14 +232,14 @@ class Session:
         elif kind == frames.WINDOW_UPDATE:
             self._open_window(stream, _number(payload))
         elif kind == frames.PUSH_PROMISE:
-            raise ProtocolError("the server sent a PUSH_PROMISE frame, although the client does not accept them")
+            raise ProtocolError("the server sent a PUSH_PROMISE frame even though server push is disabled")
 
     def _collect(self, flags: int, stream: int, ends: int, part: memoryview) -> None:
         """Add a part of a header block, and handle the block when it is complete."""
         block = self._block[2] if self._block is not None else bytearray()
         block += part
         if len(block) > _LONGEST_HEADERS:
-            raise ProtocolError("the server sent HTTP/2 headers that are too long")
+            raise ProtocolError("the server sent HTTP/2 headers that are too large")
         self._block = (stream, ends, block)
         if flags & frames.END_HEADERS:
             self._block = None
@@ -253,7 +256,7 @@ class Session:
             call.has_headers = True
             kind = headers.get(b"content-type", b"").decode(errors="replace")
             if b"grpc-status" not in headers and (status != "200" or not kind.startswith("application/grpc")):
-                text = f"the server answered with HTTP status {status}" + (f" and {kind}" if kind else "")
+                text = f"the server returned HTTP status {status}" + (f" and {kind}" if kind else "")
                 self._end(call, CallFailed(_HTTP_STATUSES.get(status, StatusCode.UNKNOWN), text))
                 return
         if ends:
@@ -263,12 +266,15 @@ class Session:
         call = self._calls.get(stream)
         if call is not None:
             call.has_ended = True  # the server has ended the call, so it needs no END_STREAM
-            text = f"the server reset the call with HTTP/2 error code {code}"
+            text = f"the server reset the stream with HTTP/2 error code {code}"
             status = _RESET_STATUSES.get(code, StatusCode.INTERNAL)
             if (
                 status is StatusCode.CANCELLED and call.has_deadline
             ):  # that is how a server ends a call whose time is over
-                status, text = StatusCode.DEADLINE_EXCEEDED, "the server gave up the call at its deadline"
+                status, text = (
+                    StatusCode.DEADLINE_EXCEEDED,
+                    "the server aborted the call because its deadline was exceeded",
+                )
             self._end(call, CallFailed(status, text, is_unsent=code == _REFUSED_STREAM))
 
     def _agree(self, payload: memoryview) -> None:
@@ -291,7 +297,9 @@ class Session:
     def _on_goaway(self, payload: memoryview) -> None:
         """Handle GOAWAY: the server finishes the calls up to a stream number, and accepts no new calls."""
         last, text = _number(payload) & 0x7FFFFFFF, bytes(payload[8:]).decode(errors="replace")
-        self.farewell = f"the server closes the connection ({text})" if text else "the server closes the connection"
+        self.farewell = (
+            f"the server is closing the connection ({text})" if text else "the server is closing the connection"
+        )
         unsent = [*self._queue, *(call for stream, call in self._calls.items() if stream > last)]
         self._queue.clear()
         for call in unsent:
@@ -311,7 +319,7 @@ class Session:
     def _start(self, call: Call) -> None:
         call.stream, self._next_stream = self._next_stream, self._next_stream + 2
         if self._next_stream >= 1 << 31:
-            self.farewell = "the connection has used all its stream numbers"
+            self.farewell = "the connection has run out of stream IDs"
         call.send_window = self._first_window
         self._calls[call.stream] = call
         self.out += frame(frames.HEADERS, frames.END_HEADERS, call.stream, call.headers)
@@ -431,7 +439,7 @@ class MessageReader:
                     return
                 if prefix[0]:
                     raise ProtocolError(
-                        "the server sent a compressed message, although the client does not accept compression"
+                        "the server sent a compressed message even though the client does not accept compression"
                     )
                 self._prefix, self._missing = b"", int.from_bytes(prefix[1:])
                 if not self._missing:

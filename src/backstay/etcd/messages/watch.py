@@ -189,13 +189,13 @@ def cancellation_error(response: rpc.WatchResponse, endpoint: Endpoint, wanted: 
     reason = response.cancel_reason
     if response.compact_revision or _COMPACTED in reason:
         return WatchCompacted(
-            f"the watch needs revision {wanted}, which is compacted",
+            f"the watch requires revision {wanted}, which has been compacted",
             where=str(endpoint),
             why=f"etcd was compacted at revision {response.compact_revision}",
             compact_revision=Revision(response.compact_revision),
             wanted=wanted,
         )
-    return translate_text(StatusCode.UNKNOWN, reason or "etcd gave no reason", endpoint, doing="the watch")
+    return translate_text(StatusCode.UNKNOWN, reason or "etcd did not report a reason", endpoint, doing="the watch")
 
 
 class WatchCompacted(errors.RevisionCompacted):

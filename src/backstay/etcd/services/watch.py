@@ -66,7 +66,7 @@ class Watcher(Iterator[WatchBatch]):
                 stream = self._stream or self._open()
                 response = self._receive(stream, ends)
             except StopIteration:
-                self._pause(errors.StreamBroken("etcd closed the stream of a watch"))
+                self._pause(errors.StreamBroken("etcd closed the watch stream"))
             except CallFailed as problem:
                 self._after(problem)
             except errors.BackstayError as problem:

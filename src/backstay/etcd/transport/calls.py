@@ -284,9 +284,9 @@ class Caller:
         if len(problems) == 1 or not leaderless or self.options.requires_leader:
             return together(list(problems.values()))
         return errors.DeadlineExceeded(
-            f"etcd did not complete the request {name} in time",
+            f"the etcd request {name} timed out",
             where=", ".join(leaderless),
-            why="no member that answers has a leader; the request had no effect",
+            why="none of the reachable members has a leader; the request was not applied",
         )
 
     def _send[Request: Message, Response](
@@ -330,9 +330,9 @@ class Caller:
         if not is_unary:
             call.cancel()
             if not messages:
-                raise CallFailed(StatusCode.UNAVAILABLE, "the server ended the stream without an answer")
+                raise CallFailed(StatusCode.UNAVAILABLE, "the server closed the stream without sending a response")
         if len(messages) != 1:
-            raise CallFailed(StatusCode.INTERNAL, f"the server sent {len(messages)} answers to one request")
+            raise CallFailed(StatusCode.INTERNAL, f"the server sent {len(messages)} responses to a single request")
         link.was_connected = True
         return method.parse(messages[0])
 

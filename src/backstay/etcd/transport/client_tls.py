@@ -25,10 +25,10 @@ SIZE_LIMIT_BYTES = 4 << 20
 
 _CIPHERS = "DEFAULT:@SECLEVEL=1"
 """Accept RSA keys from 1024 bits on, as Go does. Many distributions require 2048."""
-_RENEW = "renew the certificate (kubeadm: `kubeadm certs renew all`), or give another with --cert and --key"
+_RENEW = "renew the certificate (kubeadm: `kubeadm certs renew all`), or specify a different one with --cert and --key"
 _REPLACE_CA = (
-    "if etcd has a newer CA, give its certificate with --cacert; otherwise create a new CA, and new certificates that it "
-    "signs (`kubeadm certs renew` does not renew a CA)"
+    "if etcd uses a newer CA, specify its certificate with --cacert; otherwise create a new CA and use it to issue "
+    "new certificates (`kubeadm certs renew` does not renew a CA)"
 )
 _no_passphrase: Callable[[], str] = lambda: ""  # noqa: E731  without it OpenSSL would ask on the terminal
 
@@ -60,7 +60,9 @@ def context_of(credentials: Credentials, clock: Clock, protocol: str = "h2") -> 
             _trust(
                 client_context(trust=Trust.NONE), credentials.cert, "--cert"
             )  # fails if the certificate is the cause
-            raise _invalid(credentials.key, f"TLS cannot use it ({_first_line(problem)}); {PEM_RULE}") from problem
+            raise _invalid(
+                credentials.key, f"it could not be loaded for TLS ({_first_line(problem)}); {PEM_RULE}"
+            ) from problem
     return context
 
 
@@ -71,7 +73,7 @@ def _trust(context: ssl.SSLContext, path: str, flag: str) -> None:
         context.load_verify_locations(cadata=pem_text(content))
     except (ssl.SSLError, ValueError) as problem:
         _certificates(path, content)
-        raise _invalid(path, f"TLS cannot read its certificates; {PEM_RULE}") from problem
+        raise _invalid(path, f"its certificates could not be loaded; {PEM_RULE}") from problem
 
 
 def _identify(context: ssl.SSLContext, credentials: Credentials) -> None:
@@ -118,7 +120,7 @@ def _read(path: str, flag: str) -> bytes:
     except OSError as problem:
         raise unreadable(path, problem, flag=flag) from problem
     if len(content) > SIZE_LIMIT_BYTES:
-        raise _invalid(path, "the file is too large for a certificate or key")
+        raise _invalid(path, "the file is too large to be a certificate or key")
     if not content.strip():
         raise _invalid(path, "the file is empty")
     return content
@@ -141,7 +143,7 @@ def _certificates(path: str, content: bytes) -> list[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(content)
     except ValueError as problem:
-        raise _invalid(path, f"it contains no PEM certificate ({_first_line(problem)}); {PEM_RULE}") from problem
+        raise _invalid(path, f"it does not contain a PEM certificate ({_first_line(problem)}); {PEM_RULE}") from problem
 
 
 def _check_dates(path: str, certificate: x509.Certificate, now: datetime) -> None:
@@ -149,7 +151,7 @@ def _check_dates(path: str, certificate: x509.Certificate, now: datetime) -> Non
         raise _expired(path, certificate.not_valid_after_utc, _RENEW)
     if certificate.not_valid_before_utc > now:
         begins = certificate.not_valid_before_utc
-        raise _invalid(path, f"it is valid only from {begins:%Y-%m-%d %H:%M:%S} UTC; is this machine's clock right?")
+        raise _invalid(path, f"it is not valid until {begins:%Y-%m-%d %H:%M:%S} UTC; check this machine's clock")
 
 
 def _check_key(credentials: Credentials, leaf: x509.Certificate, content: bytes) -> None:
@@ -157,15 +159,15 @@ def _check_key(credentials: Credentials, leaf: x509.Certificate, content: bytes)
         key = serialization.load_pem_private_key(content, password=None)
     except TypeError as problem:
         raise _invalid(
-            credentials.key, "the key is encrypted with a passphrase, which etcd's tools cannot use"
+            credentials.key, "the key is protected by a passphrase, which the etcd tools do not support"
         ) from problem
     except (ValueError, UnsupportedAlgorithm) as problem:
         raise _invalid(
-            credentials.key, f"it contains no PEM private key ({_first_line(problem)}); {PEM_RULE}"
+            credentials.key, f"it does not contain a PEM private key ({_first_line(problem)}); {PEM_RULE}"
         ) from problem
     encoding, form = serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
     if key.public_key().public_bytes(encoding, form) != leaf.public_key().public_bytes(encoding, form):
-        raise _invalid(credentials.key, f"it is not the key of the certificate `{credentials.cert}`")
+        raise _invalid(credentials.key, f"the key does not match the certificate `{credentials.cert}`")
 
 
 def _first_line(problem: Exception) -> str:

@@ -20,7 +20,7 @@ from backstay.etcd.transport.handshake import new_selector
 from backstay.runtime.clock import slices
 
 _READ_BYTES = 256 << 10
-FORKED = "the process has forked, and the connection belongs to its parent"
+FORKED = "the connection cannot be used after a fork because it belongs to the parent process"
 
 
 class Connection:
@@ -136,7 +136,7 @@ class Connection:
                 has_pinged = self._session.has_silent_ping
                 if not selector.select(self._patience_seconds if has_pinged else self._interval_seconds):
                     if has_pinged:
-                        why = f"the server did not answer a ping within {self._patience_seconds:g} s"
+                        why = f"the server did not respond to a ping within {self._patience_seconds:g} s"
                         break
                     with self._lock:
                         if self._session.is_busy:
@@ -214,7 +214,7 @@ class RunningCall(Call):
         if not self.wait(patience_seconds if self._ends is None else self._ends - time.monotonic()):
             self.cancel()
             seconds = self._seconds or patience_seconds or 0
-            raise CallFailed(StatusCode.DEADLINE_EXCEEDED, f"no answer within {seconds:g} s")
+            raise CallFailed(StatusCode.DEADLINE_EXCEEDED, f"no response within {seconds:g} s")
         if self._end:
             return self._at_end()
         arrived = self._arrived.popleft()

@@ -55,33 +55,33 @@ def explain(
         client_tls.check(credentials, clock)
         return _refused(endpoint, credentials, problem)
     if isinstance(problem, OSError):
-        return errors.EndpointUnreachable(f"no connection to {endpoint}", where=str(endpoint), why=_reason(problem))
+        return errors.EndpointUnreachable(f"cannot connect to {endpoint}", where=str(endpoint), why=_reason(problem))
     if isinstance(problem.__cause__, TimeoutError):  # a member that starts, hangs or has no processor time
         return errors.EndpointUnreachable(
             f"the connection to {endpoint} timed out",
             where=str(endpoint),
-            why="the member accepted the connection, but did not answer in time",
-            next_step="read etcd's log on that host: the process may be starting, suspended or overloaded",
+            why="the member accepted the connection but did not respond in time",
+            next_step="check the etcd log on that host; the process may be starting, suspended or overloaded",
         )
     why = _reason(problem.__cause__) if isinstance(problem.__cause__, OSError) else str(problem)
     if endpoint.is_tls:
         if _speaks_plain_text(endpoint):
-            return _plain_text(endpoint, "the port answered plain HTTP/2")
+            return _plain_text(endpoint, "the port responded with unencrypted HTTP/2")
         if not _is_listening(endpoint):
             return errors.EndpointUnreachable(
                 f"{endpoint} has stopped listening",
                 where=str(endpoint),
                 why=why,
-                next_step="read etcd's log on that host: the process may end at each start",
+                next_step="check the etcd log on that host; the process may be in a crash loop",
             )
         if not credentials.cert:
             return _client_certificate_missing(endpoint, why)
         return _tls_failed(endpoint, why)
     return unexpected_tls(endpoint) or errors.EndpointUnreachable(
-        f"{endpoint} accepts connections but does not answer like etcd",
+        f"{endpoint} accepts connections but does not appear to be an etcd server",
         where=str(endpoint),
         why=why,
-        next_step="check that the port is etcd's client port (usually 2379), not the peer or metrics port",
+        next_step="check that this is the etcd client port (usually 2379), not the peer or metrics port",
     )
 
 
@@ -93,7 +93,7 @@ def after_answers(problem: errors.BackstayError) -> errors.BackstayError:
     if not isinstance(problem, errors.EndpointTls) or not isinstance(problem.__cause__, NoGreeting | ssl.SSLEOFError):
         return problem
     return errors.EndpointUnreachable(
-        f"{problem.where} accepts connections, but closes them", where=problem.where, why=problem.why
+        f"{problem.where} accepts connections but then closes them", where=problem.where, why=problem.why
     )
 
 
@@ -125,8 +125,10 @@ def unexpected_tls(endpoint: Endpoint) -> errors.BackstayError | None:
     return errors.EndpointTls(
         f"{endpoint} uses TLS, but the client connected without TLS",
         where=str(endpoint),
-        why="the port answered a TLS handshake",
-        next_step=OtherScheme.of("write https:// and give --cacert, --cert and --key", [f"https://{endpoint.address}"]),
+        why="the port responded to a TLS handshake",
+        next_step=OtherScheme.of(
+            "use https:// and specify --cacert, --cert and --key", [f"https://{endpoint.address}"]
+        ),
     )
 
 
@@ -164,7 +166,7 @@ def _speaks_plain_text(endpoint: Endpoint) -> bool:
 def _plain_text(endpoint: Endpoint, why: str) -> errors.BackstayError:
     return errors.EndpointTls(
         f"{endpoint} does not use TLS", where=str(endpoint), why=why,
-        next_step=OtherScheme.of("if this etcd is meant to run without TLS, write http://", [f"http://{endpoint.address}"]),
+        next_step=OtherScheme.of("if this etcd is meant to run without TLS, use http://", [f"http://{endpoint.address}"]),
     )  # fmt: skip
 
 
@@ -174,26 +176,28 @@ def _untrusted(
     reason = problem.verify_message or str(problem)
     lowered = reason.lower()
     if "expired" in lowered or "not yet valid" in lowered:
-        what = f"the certificate of {endpoint} is not valid now"
-        step = "renew etcd's server certificate, and compare both machines' clocks"
+        what = f"the certificate of {endpoint} has expired or is not yet valid"
+        step = "renew the etcd server certificate and check the clocks on both machines"
     elif ("mismatch" in lowered or "not valid for" in lowered) and _is_nameless(endpoint):
-        what = f"the certificate of {endpoint} contains no names and no addresses"
+        what = f"the certificate of {endpoint} does not contain any DNS names or IP addresses"
         step = (
-            "give etcd a server certificate with the names and addresses of this member as subject alternative names; "
-            "the common name does not count"
+            "issue an etcd server certificate that lists this member's names and addresses as subject alternative "
+            "names; the common name is ignored"
         )
     elif "mismatch" in lowered or "not valid for" in lowered:
-        what = f"the certificate of {endpoint} is for another name or address"
-        step = "use a name or address that is in the certificate (`openssl x509 -noout -ext subjectAltName -in FILE` lists them)"
+        what = f"the certificate of {endpoint} was issued for a different name or address"
+        step = "use a name or address that is listed in the certificate (see `openssl x509 -noout -ext subjectAltName -in FILE`)"
     elif credentials.cacert:
         what = f"the certificate of {endpoint} is not signed by the CA in `{credentials.cacert}`"
         step = (
-            "give the CA that signed etcd's server certificate with --cacert (kubeadm: /etc/kubernetes/pki/etcd/ca.crt)"
+            "use --cacert to specify the CA that signed the etcd server certificate (kubeadm: "
+            "/etc/kubernetes/pki/etcd/ca.crt)"
         )
     else:
-        what = f"the certificate of {endpoint} is not signed by a CA of this machine"
+        what = f"the certificate of {endpoint} is not signed by a CA that this machine trusts"
         step = (
-            "give the CA that signed etcd's server certificate with --cacert (kubeadm: /etc/kubernetes/pki/etcd/ca.crt)"
+            "use --cacert to specify the CA that signed the etcd server certificate (kubeadm: "
+            "/etc/kubernetes/pki/etcd/ca.crt)"
         )
     return errors.EndpointTls(what, where=str(endpoint), why=reason, next_step=step)
 
@@ -201,13 +205,13 @@ def _untrusted(
 def _refused(endpoint: Endpoint, credentials: Credentials, problem: ssl.SSLError) -> errors.BackstayError:
     reason = f"{problem.reason or problem}".replace("_", " ").lower()
     if "wrong version number" in reason or "http request" in reason or "record layer failure" in reason:
-        return _plain_text(endpoint, f"the port answered plain text ({reason})")
+        return _plain_text(endpoint, f"the port responded in plain text ({reason})")
     if any(alert in reason for alert in _CLIENT_CERTIFICATE_ALERTS):
         if not credentials.cert:
             return _client_certificate_missing(endpoint, reason)
         return errors.EndpointTls(
             f"{endpoint} rejected the client certificate `{credentials.cert}`", where=str(endpoint), why=reason,
-            next_step="give a client certificate that was signed by the CA in etcd's --trusted-ca-file",
+            next_step="specify a client certificate signed by the CA that etcd uses for --trusted-ca-file",
         )  # fmt: skip
     if ("eof" in reason) and not credentials.cert:
         return _client_certificate_missing(endpoint, reason)
@@ -216,8 +220,8 @@ def _refused(endpoint: Endpoint, credentials: Credentials, problem: ssl.SSLError
 
 def _client_certificate_missing(endpoint: Endpoint, reason: str) -> errors.BackstayError:
     return errors.EndpointTls(
-        f"{endpoint} seems to require a client certificate, but none was given", where=str(endpoint), why=reason,
-        next_step="give --cert and --key (kubeadm: /etc/kubernetes/pki/etcd/healthcheck-client.crt and .key)",
+        f"{endpoint} appears to require a client certificate, but none was specified", where=str(endpoint), why=reason,
+        next_step="specify --cert and --key (kubeadm: /etc/kubernetes/pki/etcd/healthcheck-client.crt and .key)",
     )  # fmt: skip
 
 
@@ -227,7 +231,7 @@ def _tls_failed(endpoint: Endpoint, reason: str) -> errors.BackstayError:
 
 def _reason(problem: OSError) -> str:
     if isinstance(problem, socket.gaierror):
-        return f"the name cannot be resolved ({problem.strerror})"
+        return f"the host name cannot be resolved ({problem.strerror})"
     if isinstance(problem, TimeoutError):
-        return "no answer to the connection attempt (a firewall may block it, or the machine is down)"
+        return "the connection attempt timed out (a firewall may be blocking it, or the host may be down)"
     return problem.strerror or str(problem) or type(problem).__name__

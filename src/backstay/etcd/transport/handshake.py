@@ -144,7 +144,7 @@ def _addresses(endpoint: Endpoint, seconds: float) -> Sequence[_Address]:
     try:
         found = answer.get(timeout=seconds)
     except queue.Empty:
-        raise socket.gaierror(socket.EAI_AGAIN, "the name server does not answer") from None
+        raise socket.gaierror(socket.EAI_AGAIN, "the DNS server is not responding") from None
     if isinstance(found, OSError):
         raise found
     return found

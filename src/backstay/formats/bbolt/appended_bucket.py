@@ -66,7 +66,7 @@ class Grown:
         """The items of leaf page `number`. Raises `FormatError`."""
         page = self.database.page(number)
         if not page.is_leaf:
-            raise page.fail("a page of a bucket is not a leaf")
+            raise page.fail("a bucket page is not a leaf page")
         data, spans, _ = Leaf(page).load()
         return ((data[key:value], data[value:end]) for _, key, value, end in spans)
 

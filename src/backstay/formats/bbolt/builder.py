@@ -56,7 +56,7 @@ def build(
     previous = b""
     for name, items in buckets:
         if name <= previous and not in_any_order:
-            raise FormatError(f"the buckets are not sorted by name: {name!r} comes too late", offset=0)
+            raise FormatError(f"the buckets are not sorted by name: {name!r} is out of order", offset=0)
         previous = name
         if hashed:
             writer.hash = extend_checksum(writer.hash, name)

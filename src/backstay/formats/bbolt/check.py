@@ -115,17 +115,20 @@ class StructureCheck:
         if lost and not any(finding.severity is Severity.ERROR for finding in self.findings):
             # After any other error, pages under a damaged subtree look lost too.
             self._report(
-                PAGE_LOST, "free list", f"free pages that the list lacks: {len(lost)}, the first is {lost[0]}", None
+                PAGE_LOST,
+                "free list",
+                f"free pages missing from the freelist: {len(lost)}, starting with page {lost[0]}",
+                None,
             )
         if self._more:
-            self.findings.append(MORE.at("file", f"problems that are not listed: {self._more}"))
+            self.findings.append(MORE.at("file", f"additional problems not listed: {self._more}"))
 
     def _check_meta_header(self, number: int) -> None:
         """Check the header of a meta page. The page's checksum does not cover the header, and bbolt never reads it."""
         offset = number * self._database.page_size
         header = layout.PAGE_HEADER.unpack_from(self._database.buffer, offset)
         if header != (number, layout.FLAG_META, 0, 0):
-            self._report(META_INVALID, f"meta page {number}", "its page header is not that of a meta page", offset)
+            self._report(META_INVALID, f"meta page {number}", "its header is not a meta page header", offset)
 
     def _check_flags(self, elements: Elements, path: tuple[bytes, ...]) -> None:
         unknown = sum(1 for flags, _, _, _ in elements.spans if flags & ~layout.ELEMENT_IS_BUCKET)
@@ -134,7 +137,7 @@ class StructureCheck:
 
     def _bucket(self, path: tuple[bytes, ...], header: bytes) -> Iterator[Elements]:
         if len(header) < layout.BUCKET_HEADER_SIZE:
-            self._report(BUCKET_DAMAGED, _subject(path), f"header has {len(header)} bytes, not 16", None)
+            self._report(BUCKET_DAMAGED, _subject(path), f"header is {len(header)} bytes, expected 16", None)
             return
         if len(path) > MAX_DEPTH:
             self._report(BUCKET_DAMAGED, _subject(path), "buckets are nested too deeply", None)
@@ -239,7 +242,7 @@ class StructureCheck:
             self._report(
                 PAGE_DAMAGED,
                 _subject(path),
-                f"page {number} is neither branch nor leaf (flags 0x{page.flags:x})",
+                f"page {number} is neither a branch nor a leaf page (flags 0x{page.flags:x})",
                 page.offset + 8,
             )
             return None
@@ -326,28 +329,30 @@ def check_free_list(database: Database, in_use: bytearray, report: Report) -> li
     free = bytearray(len(in_use) - 1)
     own = slice(page.number, page.number + page.overflow + 1)
     if any(in_use[own]):
-        report(PAGE_SHARED, "free list", f"page {page.number} has both the free list and data", page.offset)
+        report(PAGE_SHARED, "free list", f"page {page.number} is used for both the freelist and data", page.offset)
     in_use[own] = b"\1" * (page.overflow + 1)
     for number in numbers:
         if not 2 <= number < len(free):
-            report(FREELIST_DAMAGED, "free list", f"the free list has page {number}, which does not exist", page.offset)
+            report(
+                FREELIST_DAMAGED, "free list", f"the freelist contains page {number}, which does not exist", page.offset
+            )
         elif free[number]:
             report(FREELIST_DAMAGED, "free list", f"lists page {number} twice", page.offset)
         else:
             free[number] = 1
             if in_use[number]:
-                report(PAGE_SHARED, "free list", f"the free list has page {number}, which is in use", page.offset)
+                report(PAGE_SHARED, "free list", f"the freelist contains page {number}, which is in use", page.offset)
     return [n for n, (used, listed) in enumerate(zip(in_use, free, strict=False)) if not used and not listed]
 
 
 def _freelist_numbers(page: Page) -> list[int]:
     if page.flags != layout.FLAG_FREELIST:
-        raise page.fail(f"page {page.number} is not a free list (flags 0x{page.flags:x})")
+        raise page.fail(f"page {page.number} is not a freelist page (flags 0x{page.flags:x})")
     body = page.buffer[page.offset + layout.HEADER_SIZE : page.end]
     count, start = page.count, 0
     if count == layout.FREELIST_COUNT_OVERFLOW:
         # If the number does not fit into the header, the first word holds it (etcd-files section 1.4).
         count, start = int.from_bytes(body[:8], "little"), 8
     if start + count * 8 > len(body):
-        raise page.fail(f"free list of {count} pages does not fit into its page")
+        raise page.fail(f"a freelist of {count} pages does not fit in its page")
     return [number for (number,) in layout.CHECKSUM.iter_unpack(body[start : start + count * 8])]

@@ -77,7 +77,7 @@ def walk(database: Database, header: bytes, is_key: Callable[[bytes], bool] = an
     `is_key` distinguishes the bucket's own keys from data that was written over them.
     """
     if len(header) < layout.BUCKET_HEADER_SIZE:
-        yield Hole(b"", None, 0, f"the header of the bucket has {len(header)} bytes, not 16")
+        yield Hole(b"", None, 0, f"the bucket header is {len(header)} bytes, expected 16")
         return
     root, _ = layout.BUCKET_HEADER.unpack_from(header)
     if root != NO_ROOT:
@@ -197,7 +197,7 @@ def _pieces(
     """The usable parts of a leaf that also has foreign keys, with holes for the rest. Raises `FormatError` if nothing is usable."""
     pieces = in_order(found, (page.end - page.offset) // (page.overflow + 1), lower, upper, is_key)
     if not pieces:
-        raise page.fail(f"page {page.number} has other keys than its parent expects")
+        raise page.fail(f"the keys in page {page.number} do not match its parent page")
     data, begin = found.elements.data, lower
     for piece in pieces:
         first, last = piece.elements.spans[0], piece.elements.spans[-1]
@@ -210,7 +210,7 @@ def _pieces(
 
 
 def _overwritten(page: Page, lower: bytes, upper: bytes | None) -> Hole:
-    return Hole(lower, upper, page.number, f"page {page.number} continues on pages that were overwritten")
+    return Hole(lower, upper, page.number, f"the overflow pages of page {page.number} have been overwritten")
 
 
 def _page(database: Database, number: int, high_water: int) -> Page:
@@ -228,12 +228,12 @@ def _page(database: Database, number: int, high_water: int) -> Page:
 def _children(page: Page, lower: bytes, upper: bytes | None) -> list[tuple[bytes, int]]:
     """The children of a branch. Raises `FormatError` if its keys do not ascend within the bounds."""
     if not page.is_branch:
-        raise page.fail(f"page {page.number} is neither branch nor leaf")
+        raise page.fail(f"page {page.number} is neither a branch nor a leaf page")
     children = [(key, number) for key, number in decode_branch(page)]
     keys = [key for key, _ in children]
     rises = all(before < after for before, after in pairwise(keys))
     if not children or not rises or keys[0] < lower or (upper is not None and keys[-1] >= upper):
-        raise page.fail(f"page {page.number} has other keys than its parent expects")
+        raise page.fail(f"the keys in page {page.number} do not match its parent page")
     return children
 
 

@@ -99,19 +99,21 @@ def decode_meta(buffer: Buffer, offset: int) -> Meta | str:
     """The meta page at byte `offset`, or why it is not valid."""
     page = buffer[offset : offset + META_END]
     if len(page) < META_END:
-        return "the file ends before the meta page does"
+        return "the file is truncated before the end of the meta page"
     body = page[HEADER_SIZE:]
     magic, version, page_size, _, root, sequence, freelist, high_water, transaction = META_BODY.unpack_from(body)
     if magic == MAGIC_BIG_ENDIAN:
-        return "magic is big-endian: the file was written on a big-endian machine, which backstay does not support"
+        return (
+            "the magic number shows that the file was written on a big-endian machine, which backstay does not support"
+        )
     if magic != MAGIC:
-        return f"magic is 0x{magic:08x}, not 0x{MAGIC:08x}"
+        return f"magic number is 0x{magic:08x}, expected 0x{MAGIC:08x}"
     if version != VERSION:
-        return f"format version is {version}, not {VERSION}"
+        return f"format version is {version}, expected {VERSION}"
     stored = CHECKSUM.unpack_from(body, META_BODY.size)[0]
     computed = fnv1a64(body[: META_BODY.size])
     if stored != computed:
-        return f"checksum is 0x{stored:016x}, computed 0x{computed:016x}"
+        return f"checksum mismatch: stored 0x{stored:016x}, computed 0x{computed:016x}"
     if page_size & (page_size - 1) or not _MIN_PAGE_SIZE <= page_size <= _MAX_PAGE_SIZE:
         return f"page size {page_size} is not a power of two between {_MIN_PAGE_SIZE} and {_MAX_PAGE_SIZE}"
     return Meta(page_size, root, sequence, freelist, high_water, transaction)

@@ -147,7 +147,7 @@ class PageWriter:
 
 def refused(key: bytes) -> FormatError:
     """The error for a key that cannot be written after the previous key."""
-    return FormatError(f"key {key[:32]!r} is empty, too long, or not greater than the key before it", offset=0)
+    return FormatError(f"key {key[:32]!r} is empty, too long, or not greater than the previous key", offset=0)
 
 
 def check_order(items: list[Item]) -> None:

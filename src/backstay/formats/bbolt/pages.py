@@ -62,22 +62,24 @@ def decode_page(buffer: Buffer, number: int, page_size: int, high_water: int) ->
     offset = number * page_size
     if number < 2 or number >= high_water:
         raise FormatError(
-            f"the database refers to page {number}, but has only the pages 2 to {high_water - 1}",
+            f"the database refers to page {number}, but only pages 2 to {high_water - 1} exist",
             offset=min(offset, len(buffer)),
         )
     header = buffer[offset : offset + layout.HEADER_SIZE]
     if len(header) < layout.HEADER_SIZE:
-        raise FormatError(f"page {number} is after the end of the file", offset=len(buffer))
+        raise FormatError(f"page {number} is beyond the end of the file", offset=len(buffer))
     own_number, flags, count, overflow = layout.PAGE_HEADER.unpack(header)
     if own_number != number:
-        raise FormatError(f"the header of page {number} has another page number, {own_number}", offset=offset)
+        raise FormatError(f"the header of page {number} contains a different page ID ({own_number})", offset=offset)
     if flags not in (layout.FLAG_BRANCH, layout.FLAG_LEAF, layout.FLAG_META, layout.FLAG_FREELIST):
-        raise FormatError(f"page {number} has the unknown flags 0x{flags:x}", offset=offset + 8)
+        raise FormatError(f"page {number} has unknown flags 0x{flags:x}", offset=offset + 8)
     if number + overflow >= high_water:
-        raise FormatError(f"page {number} with {overflow} overflow pages ends after the last page", offset=offset + 12)
+        raise FormatError(
+            f"page {number} with {overflow} overflow pages extends beyond the last page", offset=offset + 12
+        )
     end = offset + (overflow + 1) * page_size
     if end > len(buffer):
-        raise FormatError(f"page {number} is cut off by the end of the file", offset=len(buffer))
+        raise FormatError(f"page {number} is truncated at the end of the file", offset=len(buffer))
     page = Page(buffer, number, flags, count, overflow, offset, end)
     if page.is_branch or page.is_leaf:
         _check_count(page)
@@ -93,14 +95,14 @@ def decode_inline_page(image: bytes) -> Page:
         raise FormatError(f"inline bucket has page flags 0x{flags:x} and overflow {overflow}", offset=8)
     page = Page(image, 0, flags, count, 0, 0, len(image))
     if number:
-        raise page.fail(f"inline bucket has page id {number}, not 0", 0)
+        raise page.fail(f"inline bucket has page ID {number}, expected 0", 0)
     _check_count(page)
     return page
 
 
 def _check_count(page: Page) -> None:
     if page.offset + layout.HEADER_SIZE + page.count * layout.ELEMENT_SIZE > page.end:
-        raise page.fail(f"{page.count} elements do not fit into the page", page.offset + 10)
+        raise page.fail(f"{page.count} elements do not fit in the page", page.offset + 10)
 
 
 def decode_branch(page: Page) -> list[Child]:

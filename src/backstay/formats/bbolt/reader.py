@@ -99,7 +99,7 @@ class Bucket:
                 yield Leaf(page)
                 continue
             if not page.is_branch:
-                raise page.fail("a page of a bucket is neither branch nor leaf")
+                raise page.fail("a bucket page is neither a branch nor a leaf page")
             children = decode_branch(page)
             if wanted:
                 first = _child_holding(children, wanted)
@@ -168,7 +168,7 @@ def _child_holding(children: list[Child], wanted: bytes) -> int:
 def open_bucket(database: Database, name: bytes, header: bytes) -> Bucket:
     """The bucket whose leaf element has the value `header`. Raises `FormatError`."""
     if len(header) < layout.BUCKET_HEADER_SIZE:
-        raise FormatError(f"bucket {name!r} has a header of {len(header)} bytes, not 16", offset=0)
+        raise FormatError(f"the header of bucket {name!r} is {len(header)} bytes, expected 16", offset=0)
     root, _ = layout.BUCKET_HEADER.unpack_from(header)
     return Bucket(database, name, root, header[layout.BUCKET_HEADER_SIZE :])
 
@@ -187,11 +187,11 @@ def open_database(buffer: Buffer) -> Database:
         second = layout.decode_meta(buffer, offset)
         if isinstance(second, Meta) and second.page_size == offset:
             return Database(buffer, (first, second), offset)
-    raise FormatError("not a database of etcd, or damaged: neither meta page is valid", offset=0, why=first)
+    raise FormatError("the file is corrupt or is not an etcd database: neither meta page is valid", offset=0, why=first)
 
 
 def _second_meta(buffer: Buffer, page_size: int) -> Meta | str:
     meta = layout.decode_meta(buffer, page_size)
     if isinstance(meta, Meta) and meta.page_size != page_size:
-        return f"page size is {meta.page_size}, but {page_size} in meta page 0"
+        return f"page size is {meta.page_size}, but meta page 0 specifies {page_size}"
     return meta

@@ -76,7 +76,7 @@ def decode_request(data: bytes) -> Request:
     header = header or RequestHeader(request_id)
     if len(bodies) > 1:
         raise FormatError(
-            f"a request in the log has {len(bodies)} operations instead of one: fields {sorted(bodies)}", offset=0
+            f"a request in the WAL contains {len(bodies)} operations instead of one: fields {sorted(bodies)}", offset=0
         )
     body: Message | None = None
     for number, content in bodies.items():
@@ -87,7 +87,7 @@ def decode_request(data: bytes) -> Request:
 def encode_request(request: Request) -> bytes:
     """`request` as etcd writes it into its log. v2 and unknown requests cannot be written."""
     if request.body is None or type(request.body) not in _NUMBERS:
-        raise ValueError(f"a request of kind {type(request.body).__name__} cannot be written")
+        raise ValueError(f"a request of type {type(request.body).__name__} cannot be encoded")
     number = _NUMBERS[type(request.body)]
     body = protowire.bytes_field(number, encode(request.body))
     header = protowire.bytes_field(_HEADER, encode(RequestHeader(request.id, request.username, request.auth_revision)))

@@ -74,7 +74,7 @@ def _encode_value(field: Field, value: Any) -> bytes:
 def decode[AnyMessage: Message](kind: type[AnyMessage], data: bytes, depth: int = 0) -> AnyMessage:
     """The message of class `kind` in `data`; unknown fields are ignored, as in etcd. Raises `FormatError`."""
     if depth > MAX_DEPTH:
-        raise FormatError(f"messages are nested more than {MAX_DEPTH} deep", offset=0)
+        raise FormatError(f"messages are nested more than {MAX_DEPTH} levels deep", offset=0)
     known = _BY_NUMBER.get(kind) or _BY_NUMBER.setdefault(kind, {field.number: field for field in kind.FIELDS})
     values: dict[str, Any] = {}
     repeated: dict[str, list[Any]] = {}
@@ -104,7 +104,7 @@ def _decode_value(kind: type[Message], field: Field, wire_type: int, content: in
         try:
             return content.decode()
         except UnicodeDecodeError:
-            raise FormatError(f"{kind.__name__}.{field.name} is not UTF-8", offset=0) from None
+            raise FormatError(f"{kind.__name__}.{field.name} is not valid UTF-8", offset=0) from None
     if field.message is not None:
         return decode(field.message, content, depth + 1)
     return content

@@ -131,7 +131,7 @@ def _records(segment: Segment, damage: list[str]) -> Iterator[tuple[int, WalReco
             following = next_start(data, offset + layout.FRAME_ALIGNMENT)
             if following is None:
                 return
-            damage.append(f"{segment.name}: {following - offset} bytes from offset {offset} on")
+            damage.append(f"{segment.name}: {following - offset} bytes starting at offset {offset}")
             offset, is_synced = following, False
             continue
         record, end = found

@@ -133,7 +133,7 @@ def decode_record(body: bytes) -> WalRecord:
     if usual is not None and usual.end() + protowire.whole_varint(usual[3]) == len(body):
         return WalRecord(usual[1][0], protowire.whole_varint(usual[2]), body[usual.end() :])
     kind, checksum, data = 0, 0, b""
-    for number, value in raft.fields(body, _RECORD_FIELDS, "log record"):
+    for number, value in raft.fields(body, _RECORD_FIELDS, "WAL record"):
         if isinstance(value, bytes):
             data = value
         elif number == 1:
@@ -151,7 +151,7 @@ def encode_metadata(metadata: Metadata) -> bytes:
 def decode_metadata(data: bytes) -> Metadata:
     """The data of a metadata record. Raises `FormatError`."""
     numbers = [0, 0, 0]
-    for number, value in raft.fields(data, _METADATA_FIELDS, "log metadata"):
+    for number, value in raft.fields(data, _METADATA_FIELDS, "WAL metadata"):
         assert isinstance(value, int)
         numbers[number] = value
     return Metadata(MemberId(numbers[1]), ClusterId(numbers[2]))

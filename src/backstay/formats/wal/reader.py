@@ -114,7 +114,7 @@ def read_log(segments: Iterable[Segment], *, from_index: int = 0) -> Log:
             if position and name.sequence != chosen[position - 1][0].sequence + 1:
                 before = chosen[position - 1][0]
                 reading.report_missing(
-                    segment.name, f"the .wal file before this one is missing; the last one that exists is {before}"
+                    segment.name, f"the preceding .wal file is missing; the last existing one is {before}"
                 )
                 raise _Stop
             reading.read_segment(segment, is_last=position == len(chosen) - 1)
@@ -144,20 +144,20 @@ class _Reading:
             if name is None:
                 self.log.findings.append(
                     LOG_SEGMENT_NAME.at(
-                        segment.name, "the name must be two numbers of 16 hex digits, with a hyphen between them"
+                        segment.name, "the name must consist of two 16-digit hexadecimal numbers separated by a hyphen"
                     )
                 )
             else:
                 named.append((name, segment))
         if not named:
-            self.report_missing("log", "the directory has no .wal file")
+            self.report_missing("log", "the directory does not contain any .wal files")
             raise _Stop
         named.sort(key=lambda pair: pair[0])
         covering = [position for position, (name, _) in enumerate(named) if name.first_index <= self._base]
         if not covering:
             first = named[0][0]
             self.report_missing(
-                named[0][1].name, f"the log begins with entry {first.first_index}, but entry {self._base + 1} is needed"
+                named[0][1].name, f"the WAL begins at entry {first.first_index}, but entry {self._base + 1} is required"
             )
             self._base = first.first_index - 1
         chosen = named[covering[-1] if covering else 0 :]
@@ -177,13 +177,13 @@ class _Reading:
                     raise wrong_content(error) from None
                 offset, self._checksum = end, record.checksum
             if is_last and used_size(data, offset) > offset:
-                raise UnusableRecord("a length field is zero, but data follows it", torn=True)
+                raise UnusableRecord("a length field is zero but is followed by data", torn=True)
         except UnusableRecord as unusable:
             self.log.end = LogEnd(segment.name, offset, self._checksum)
             if is_last and unusable.torn:
                 self.log.torn = Torn(segment.name, offset, str(unusable))
                 rest = used_size(data, offset) - offset
-                evidence = f"{unusable}; {rest} bytes from offset {offset} on are not used"
+                evidence = f"{unusable}; ignoring {rest} bytes starting at offset {offset}"
                 self.log.findings.append(LOG_TORN_TAIL.at(segment.name, evidence, offset=offset))
                 return
             self.log.findings.append(LOG_DAMAGED.at(segment.name, f"{unusable} (offset {offset})", offset=offset))
@@ -195,17 +195,17 @@ class _Reading:
         log, where = self.log, self.log.end.segment if self.log.end else "log"
         if log.metadata is None:
             log.findings.append(
-                LOG_METADATA_MISSING.at(where, "the log has no record with the ids of its member and cluster")
+                LOG_METADATA_MISSING.at(where, "the WAL does not contain a record with the member and cluster IDs")
             )
         if log.hard_state is None:
-            log.findings.append(LOG_STATE_MISSING.at(where, "the log has no record of what was committed"))
+            log.findings.append(LOG_STATE_MISSING.at(where, "the WAL does not record which entries were committed"))
         # A snapshot from the leader replaces the entries up to its index.
         last_index = max([log.last_index, *(snapshot.index for snapshot in log.snapshots)])
         if log.hard_state is not None and log.hard_state.commit > last_index:
-            evidence = f"entries up to {log.hard_state.commit} were committed, but the log ends at entry {last_index}"
+            evidence = f"entries up to {log.hard_state.commit} were committed, but the WAL ends at entry {last_index}"
             log.findings.append(LOG_ENDS_EARLY.at(where, evidence))
         elif log.from_index > last_index:
-            evidence = f"the database has entries up to {log.from_index}, but the log ends at entry {last_index}"
+            evidence = f"the database contains entries up to {log.from_index}, but the WAL ends at entry {last_index}"
             log.findings.append(LOG_ENDS_EARLY.at(where, evidence))
 
     def _take(self, segment: str, offset: int, record: WalRecord) -> None:
@@ -228,13 +228,11 @@ class _Reading:
         elif record.kind == RecordType.METADATA:
             metadata = layout.decode_metadata(record.data)
             if log.metadata not in (None, metadata):
-                evidence = (
-                    f"the .wal files before this one belong to {_owner(log.metadata)}, this one to {_owner(metadata)}"
-                )
+                evidence = f"the preceding .wal files belong to {_owner(log.metadata)}, but this one belongs to {_owner(metadata)}"
                 self._stop(LOG_METADATA_MISMATCH, segment, offset, evidence)
             log.metadata = metadata
         elif record.kind != RecordType.CHECKSUM:
-            raise FormatError(f"record type {record.kind} is unknown", offset=0)
+            raise FormatError(f"unknown record type {record.kind}", offset=0)
 
     def _take_entry(self, segment: str, offset: int, entry: LogEntry) -> None:
         log = self.log
@@ -250,11 +248,11 @@ class _Reading:
             return
         if position > len(log.entries):
             expected = self._base + len(log.entries) + 1
-            self._stop(LOG_GAP, segment, offset, f"entry {entry.index} follows instead of entry {expected}")
+            self._stop(LOG_GAP, segment, offset, f"expected entry {expected}, found entry {entry.index}")
         if position and log.entries[position - 1].term > entry.term:
             before = log.entries[position - 1].term
             raise FormatError(
-                f"entry {entry.index} has term {entry.term}, but the entry before it has term {before}", offset=0
+                f"entry {entry.index} has term {entry.term}, but the previous entry has term {before}", offset=0
             )
         log.last_index, log.last_term = entry.index, entry.term
         del log.entries[position:]
@@ -283,9 +281,11 @@ def read_record(data: Buffer, offset: int, checksum: int) -> tuple[WalRecord, in
         raise UnusableRecord(f"the record cannot be decoded: {error.what}", torn=torn) from None
     if record.kind == RecordType.CHECKSUM:
         if checksum not in (0, record.checksum):
-            raise UnusableRecord(_mismatch("the checksum record has", record.checksum, checksum), torn=False)
+            raise UnusableRecord(_mismatch("the checksum record contains", record.checksum, checksum), torn=False)
     elif offset == 0:
-        raise UnusableRecord(f"the segment begins with a record of type {record.kind}, not a checksum", torn=False)
+        raise UnusableRecord(
+            f"the segment begins with a record of type {record.kind} instead of a checksum record", torn=False
+        )
     elif (computed := extend(checksum, record.data)) != record.checksum:
         torn = layout.misses_a_sector(padded, start)
         raise UnusableRecord(_mismatch("the stored checksum is", record.checksum, computed), torn=torn)
@@ -294,7 +294,7 @@ def read_record(data: Buffer, offset: int, checksum: int) -> tuple[WalRecord, in
 
 def wrong_content(error: FormatError) -> UnusableRecord:
     """The error for a record whose checksum is right, but whose content breaks a rule."""
-    return UnusableRecord(f"the checksum is right, but the content is not: {error.what}", torn=False)
+    return UnusableRecord(f"the checksum matches, but the content is invalid: {error.what}", torn=False)
 
 
 def _next_frame(data: Buffer, offset: int) -> tuple[int, bytes] | None:
@@ -303,13 +303,13 @@ def _next_frame(data: Buffer, offset: int) -> tuple[int, bytes] | None:
     if available < 0:
         if offset == len(data):
             return None
-        raise UnusableRecord("the file ends inside a length field", torn=True)
+        raise UnusableRecord("the file ends in the middle of a length field", torn=True)
     (value,) = layout.LENGTH_FIELD.unpack_from(data, offset)
     if value == 0:
         return None
     length, pad = layout.split_length_field(value)
     if length + pad > available:
-        raise UnusableRecord(f"a record of {length} bytes does not fit into the file", torn=True)
+        raise UnusableRecord(f"a record of {length} bytes extends beyond the end of the file", torn=True)
     start = offset + layout.LENGTH_FIELD.size
     padded = data[start : start + length + pad]
     if len(padded) % layout.FRAME_ALIGNMENT:
@@ -330,7 +330,7 @@ def used_size(data: Buffer, start: int) -> int:
 
 
 def _mismatch(what: str, stored: int, computed: int) -> str:
-    return f"{what} {stored:08x}, but the data has the checksum {computed:08x}"
+    return f"{what} {stored:08x}, but the computed checksum is {computed:08x}"
 
 
 def _owner(metadata: Metadata | None) -> str:

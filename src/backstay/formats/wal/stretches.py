@@ -159,7 +159,7 @@ class Stretches:
                 if found is None:
                     if used_size(data, offset) == offset:
                         return
-                    raise UnusableRecord("a length field is zero, but data follows it", torn=True)
+                    raise UnusableRecord("a length field is zero but is followed by data", torn=True)
                 try:
                     self._take(found[0], number, offset, found[1])
                 except FormatError as error:
@@ -170,7 +170,7 @@ class Stretches:
                 if is_last and (unusable.torn or _is_written_partly(data, offset)):
                     self.is_torn = True
                     return
-                self._close(f"{name} is damaged at offset {offset}: {unusable}")
+                self._close(f"{name} is corrupt at offset {offset}: {unusable}")
                 # Only the checksum of the following record is certain, not its content.
                 found = record_at(data, following) if following is not None else None
                 if found is None:
@@ -231,21 +231,21 @@ class Stretches:
         elif record.kind == RecordType.METADATA:
             metadata = layout.decode_metadata(record.data)
             if self.metadata not in (None, metadata):
-                raise FormatError("the file belongs to another member or cluster", offset=0)
+                raise FormatError("the file belongs to a different member or cluster", offset=0)
             self.metadata = metadata
         elif record.kind != RecordType.CHECKSUM:
-            raise FormatError(f"record type {record.kind} is unknown", offset=0)
+            raise FormatError(f"unknown record type {record.kind}", offset=0)
 
     def _take_entry(self, entry: LogEntry, place: int) -> None:
         if not entry.index or (entry.kind is not EntryType.NORMAL and not entry.data):
-            raise FormatError(f"entry {entry.index} is not a valid entry", offset=0)
+            raise FormatError(f"entry {entry.index} is invalid", offset=0)
         if (stretch := self._open) is not None:
             if entry.index > stretch.last_index + 1:
-                self._close(f"entry {entry.index} follows instead of entry {stretch.last_index + 1}")
+                self._close(f"expected entry {stretch.last_index + 1}, found entry {entry.index}")
             elif entry.index < stretch.first_index:
                 self._open = None
             elif entry.index > stretch.first_index and stretch.term(entry.index - 1) > entry.term:
-                raise FormatError(f"entry {entry.index} has a lower term than the entry before it", offset=0)
+                raise FormatError(f"entry {entry.index} has a lower term than the previous entry", offset=0)
         for earlier in self._all:
             earlier._cut(entry.index)
         if self._open is None:
@@ -269,7 +269,7 @@ class Stretches:
             stretch.commit = max(stretch.commit, snapshot.index)
             return
         stretch._cut(min(stretch.commit + 1, snapshot.index))
-        self._close(f"the member got the entries up to {snapshot.index} as a snapshot from its leader")
+        self._close(f"the member received the entries up to {snapshot.index} as a snapshot from the leader")
 
     def _close(self, damage: str) -> None:
         if self._open is not None:

@@ -353,7 +353,7 @@ class Inbox:
         except BackstayError as problem:
             self._fail(problem)
         except Exception as problem:
-            _log.exception("the store failed while it handled calls")
+            _log.exception("the server failed while handling requests")
             self.stop_for_defect(
                 "the server stopped because of a bug in backstay", f"{type(problem).__name__}: {problem}"
             )

@@ -32,7 +32,7 @@ from backstay.server.identity import MemberIdentity
 type RangeReply = tuple[int, list[KeyValue] | bytes, bool, int]
 """The reply to a Range: (revision, rows, more, count)."""
 RANGE_REPLY_LENGTH = 4
-UNANSWERABLE: Status = (INTERNAL, "backstay: the server has made an answer of the wrong type")
+UNANSWERABLE: Status = (INTERNAL, "backstay: the server produced a response of the wrong type")
 SORT_ORDERS, SORT_TARGETS = 3, 5
 """The number of values in etcd's enumerations."""
 LONGEST_HOT_RANGE = 1_000

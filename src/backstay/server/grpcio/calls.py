@@ -35,7 +35,7 @@ _log = logging.getLogger(__name__)
 
 CODES = {code.value[0]: code for code in grpc.StatusCode}
 
-STRANGER: Status = (STATUS_CODES["PermissionDenied"], "backstay: only the server itself may use this socket")
+STRANGER: Status = (STATUS_CODES["PermissionDenied"], "backstay: this socket is for internal use by the server only")
 
 CANCELLATION_SECONDS = 0.001
 """How long to wait after a client's last message. If the client has disconnected, grpcio cancels the call within this time."""

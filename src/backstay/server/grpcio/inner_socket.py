@@ -44,10 +44,10 @@ class InnerSocket:
             why = getattr(problem, "strerror", None) or str(problem)
             where = folder or tempfile.gettempdir()
             raise errors.ListeningFailed(
-                "cannot create a temporary socket that the server needs",
+                "cannot create the server's temporary socket",
                 where=where,
                 why=why,
-                next_step="set TMPDIR to a directory that this user can write to",
+                next_step="set TMPDIR to a directory that the current user can write to",
             ) from problem
         finally:
             if folder:

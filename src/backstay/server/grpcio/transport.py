@@ -66,7 +66,7 @@ class GrpcTransport:
             why = f"{type(problem).__name__}: {problem}"
         if not self._is_stopping:
             self.inbox.stop_for_defect(
-                "the server stopped, because the gRPC library (grpcio) has ended unexpectedly", why
+                "the server stopped because the gRPC library (grpcio) terminated unexpectedly", why
             )
 
     async def wait(self) -> None:

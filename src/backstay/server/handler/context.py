@@ -139,7 +139,7 @@ def status_of(problem: Refused | FormatError) -> Status:
     """The gRPC status for an error."""
     if isinstance(problem, Refused):
         return status_codes.status_of(problem.refusal)
-    return status_codes.CODES["DataLoss"], f"backstay: the store is damaged: {problem}"
+    return status_codes.CODES["DataLoss"], f"backstay: the database is corrupt: {problem}"
 
 
 def unknown(answer: Answer) -> Answer:

@@ -26,7 +26,7 @@ from backstay.text.values import after_prefix
 
 NOT_LEADER: Status = (status_codes.UNKNOWN, "election: not leader")
 NO_LEADER: Status = (status_codes.UNKNOWN, "election: no leader")
-TOO_SLOW: Status = (status_codes.RESOURCE_EXHAUSTED, "backstay: the observer reads proclamations too slowly")
+TOO_SLOW: Status = (status_codes.RESOURCE_EXHAUSTED, "backstay: the observer is reading proclamations too slowly")
 NO_LEADER_GIVEN: Status = (status_codes.UNKNOWN, '"leader" field must be provided')
 
 

@@ -228,7 +228,7 @@ class KvService:
             parts = yield from response_in_slices(self._context.header_bytes(outcome.revision), outcome.answer)
         except (Refused, FormatError) as problem:
             code, text = status_of(problem)
-            note = "; the writes of the request were applied" if outcome.entry is not None else ""
+            note = "; the writes in the request were applied" if outcome.entry is not None else ""
             self._context.transport.answer(call, (code, text + note))
         else:
             self._context.transport.answer_in_parts(call, parts)

@@ -58,11 +58,13 @@ def check_nesting(body: bytes) -> None:
     while waiting:
         position, end, depth = waiting.pop()
         if depth > MAX_DEPTH:
-            raise FormatError(f"messages are nested more than {MAX_DEPTH} deep", offset=position)
+            raise FormatError(f"messages are nested more than {MAX_DEPTH} levels deep", offset=position)
         while position < end:
             fields += 1
             if fields > MOST_DEEP_FIELDS:
-                raise FormatError(f"a deep transaction has more than {MOST_DEEP_FIELDS} fields", offset=position)
+                raise FormatError(
+                    f"a deeply nested transaction has more than {MOST_DEEP_FIELDS} fields", offset=position
+                )
             tag, position = read_varint(body, position, end)
             length, position = read_varint(body, position, end)
             if tag & 7 != BYTES or length > end - position:

@@ -164,9 +164,7 @@ class HttpConnection(asyncio.Protocol):
         except asyncio.CancelledError:
             raise
         except Exception:
-            _log.exception(
-                "the server could not answer an HTTP request: %s %s", exchange.request.method, exchange.request.path
-            )
+            _log.exception("failed to handle an HTTP request: %s %s", exchange.request.method, exchange.request.path)
             if self._h11.our_state is h11.SEND_RESPONSE:
                 body = b"Internal Server Error\n"
                 exchange.respond(Response(HTTPStatus.INTERNAL_SERVER_ERROR, TEXT, body))
@@ -348,7 +346,7 @@ class _Exchange:
 def _request(event: h11.Request, conn: Conn) -> Request:
     """The head of a request. Raises `ValueError` for an ambiguous head, which could be an attack (request smuggling)."""
     if {b"content-length", b"transfer-encoding"} <= {name for name, _ in event.headers}:
-        raise ValueError("Content-Length together with Transfer-Encoding")  # RFC 9112, section 6.1
+        raise ValueError("Content-Length and Transfer-Encoding cannot be used together")  # RFC 9112, section 6.1
     target = event.target.decode("ascii")
     if target.startswith(("http://", "https://")):
         target = "/" + target.split("://", 1)[1].partition("/")[2]

@@ -40,9 +40,9 @@ Labels = Mapping[str, str]
 _COUNTERS_WITHOUT_SUFFIX = [name for name, kind, *_ in METRICS if kind == "counter" and not name.endswith("_total")]
 """prometheus-client adds `_total` to these names of etcd in the HELP and TYPE lines, where `page` removes it again."""
 _REQUEST_TIMES = {
-    APPLY: "How long changes took to apply.",
-    RANGE: "How long ranges took.",
-    REQUEST: "How long requests took, including the write to the log.",
+    APPLY: "Time taken to apply changes.",
+    RANGE: "Duration of range requests.",
+    REQUEST: "Duration of requests, including the WAL write.",
 }
 
 
@@ -82,31 +82,31 @@ class Metrics:
         return [*self._stated(), *self._counted(), *self._calls(), *_process()]
 
     def _stated(self) -> Iterator[Metric]:
-        meaning = "Always 1; the labels show whether the Rust extension is used (native) or only Python, and why."
+        meaning = "Always 1; the labels show whether the Rust extension (native) or pure Python is in use, and why."
         labels = {"implementation": native.IMPLEMENTATION, "reason": native.absent or ""}
         yield _family("backstay_implementation", "gauge", meaning, [(labels, 1)])
-        meaning = "Always 1; the label shows the version of the cluster."
+        meaning = "Always 1; the label contains the cluster version."
         labels = {"cluster_version": CLUSTER_VERSION.rpartition(".")[0]}
         yield _family("etcd_cluster_version", "gauge", meaning, [(labels, 1)])
-        meaning = "Always 1; the label shows the version that clients see."
+        meaning = "Always 1; the label contains the server version reported to clients."
         yield _family("etcd_server_version", "gauge", meaning, [({"server_version": VERSION}, 1)])
         member = f"{self._identity.member:x}"
-        meaning = "Always 1; the label shows the member's id, in hex."
+        meaning = "Always 1; the label contains the member ID in hexadecimal."
         yield _family("etcd_server_id", "gauge", meaning, [({"server_id": member}, 1)])
         labels = {"Local": member, "Remote": member}
-        yield _family("etcd_network_known_peers", "gauge", "1 for every known member.", [(labels, 1)])
+        yield _family("etcd_network_known_peers", "gauge", "1 for each known member.", [(labels, 1)])
         states = (({"name": name, "type": kind}, good) for (kind, name), good in sorted(self._states.items()))
-        yield _family("etcd_server_healthcheck", "gauge", "1 if the last run of the check passed, otherwise 0.", states)
+        yield _family("etcd_server_healthcheck", "gauge", "1 if the last health check passed, otherwise 0.", states)
         checks = (
             ({"name": name, "status": "success" if good else "error", "type": kind}, number)
             for (kind, name, good), number in sorted(self._checks.items())
         )
-        yield _family("etcd_server_healthchecks_total", "counter", "Checks that were made.", checks)
-        meaning = "Always 1; the labels show the transport, and the reason if it is not native."
+        yield _family("etcd_server_healthchecks_total", "counter", "Total number of health checks performed.", checks)
+        meaning = "Always 1; the labels show the transport and, if it is not native, the reason."
         yield _family("backstay_server_transport", "gauge", meaning, [(self._transport._asdict(), 1)])
         alarms = [({"alarm_type": alarm, "server_id": member}, 1) for alarm in self._statistics.alarms()]
         if alarms:
-            yield _family("etcd_debugging_server_alarms", "gauge", "1 for every alarm that is raised.", alarms)
+            yield _family("etcd_debugging_server_alarms", "gauge", "1 for each active alarm.", alarms)
 
     def _counted(self) -> Iterator[Metric]:
         numbers = {**ALWAYS, **self._health, **self._asked_for(), **self._statistics.numbers()}
@@ -138,26 +138,30 @@ class Metrics:
             ({"client_api_version": version, "type": kind}, number)
             for (kind, version), number in sorted(traffic.by_version.items())
         )
-        meaning = "Calls by the version that clients send."
+        meaning = "Total number of client requests by client API version."
         yield _family("etcd_server_client_requests_total", "counter", meaning, by_version)
         for name, size, meaning in (
             (
                 "etcd_network_client_grpc_received_bytes_total",
                 traffic.received_bytes,
-                "Bytes of messages from clients.",
+                "Total number of bytes received from gRPC clients.",
             ),
-            ("etcd_network_client_grpc_sent_bytes_total", traffic.sent_bytes, "Bytes of messages to clients."),
+            (
+                "etcd_network_client_grpc_sent_bytes_total",
+                traffic.sent_bytes,
+                "Total number of bytes sent to gRPC clients.",
+            ),
         ):
             yield _family(name, "counter", meaning, [({}, size)])
         ended = ((_method(op, code), traffic.ended[op, number]) for op in PATHS for number, code in enumerate(NAMES))
-        yield _family("grpc_server_handled_total", "counter", "Calls that have ended, by their status.", ended)
+        yield _family("grpc_server_handled_total", "counter", "Total number of completed RPCs by status code.", ended)
         if traffic.handling:
             handling = ((_method(op), traffic.handling[op]) for op in PATHS if op in traffic.handling)
-            yield _histogram("grpc_server_handling_seconds", "How long calls took.", handling)
+            yield _histogram("grpc_server_handling_seconds", "Duration of RPCs.", handling)
         for name, counts, meaning in (
-            ("grpc_server_msg_received_total", traffic.received, "Messages from clients."),
-            ("grpc_server_msg_sent_total", traffic.sent, "Messages to clients."),
-            ("grpc_server_started_total", traffic.started, "Calls that have begun."),
+            ("grpc_server_msg_received_total", traffic.received, "Total number of messages received from clients."),
+            ("grpc_server_msg_sent_total", traffic.sent, "Total number of messages sent to clients."),
+            ("grpc_server_started_total", traffic.started, "Total number of RPCs started."),
         ):
             yield _family(name, "counter", meaning, ((_method(op), counts[op]) for op in PATHS))
 
@@ -201,13 +205,33 @@ def _process() -> Iterator[Metric]:
         return
     started = time.time() - uptime + int(stat[19]) / os.sysconf("SC_CLK_TCK")
     for name, kind, meaning, value in (
-        ("os_fd_limit", "gauge", "How many files may be open.", limit),
-        ("os_fd_used", "gauge", "How many files are open.", descriptors),
-        ("process_cpu_seconds_total", "counter", "Seconds of processor time.", usage.ru_utime + usage.ru_stime),
-        ("process_max_fds", "gauge", "How many files may be open.", limit),
-        ("process_open_fds", "gauge", "How many files are open.", descriptors),
-        ("process_resident_memory_bytes", "gauge", "Memory in use.", int(pages[1]) * resource.getpagesize()),
-        ("process_start_time_seconds", "gauge", "When the process began, in seconds since 1970.", round(started, 2)),
-        ("process_virtual_memory_bytes", "gauge", "Memory that is mapped.", int(pages[0]) * resource.getpagesize()),
+        ("os_fd_limit", "gauge", "Maximum number of open file descriptors.", limit),
+        ("os_fd_used", "gauge", "Number of open file descriptors.", descriptors),
+        (
+            "process_cpu_seconds_total",
+            "counter",
+            "Total user and system CPU time in seconds.",
+            usage.ru_utime + usage.ru_stime,
+        ),
+        ("process_max_fds", "gauge", "Maximum number of open file descriptors.", limit),
+        ("process_open_fds", "gauge", "Number of open file descriptors.", descriptors),
+        (
+            "process_resident_memory_bytes",
+            "gauge",
+            "Resident memory size in bytes.",
+            int(pages[1]) * resource.getpagesize(),
+        ),
+        (
+            "process_start_time_seconds",
+            "gauge",
+            "Start time of the process in seconds since the Unix epoch.",
+            round(started, 2),
+        ),
+        (
+            "process_virtual_memory_bytes",
+            "gauge",
+            "Virtual memory size in bytes.",
+            int(pages[0]) * resource.getpagesize(),
+        ),
     ):
         yield _family(name, kind, meaning, [({}, value)])

@@ -203,7 +203,7 @@ def _host(header: str) -> str:
 
 def _unknown_host(host: str) -> str:
     return (
-        f'backstay does not answer plain HTTP requests for the host name "{host}".\n\n'
-        f"Use TLS, or allow the name with --host-whitelist={quoted(host)}. Host names are checked because a web page could\n"
-        "otherwise reach this server through its own domain (DNS rebinding).\n"
+        f'backstay does not serve plain HTTP requests for the host name "{host}".\n\nUse TLS, or allow the name with '
+        f"--host-whitelist={quoted(host)}. Host names are checked because a web page could\notherwise reach this "
+        "server through its own domain (DNS rebinding).\n"
     )

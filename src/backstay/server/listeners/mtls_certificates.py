@@ -62,11 +62,11 @@ class ListenerCertificates[Made]:
             return
         try:
             self.reload()
-            _log.info("read the server's certificate again: %s", self.files.certificate)
+            _log.info("reloaded the server certificate: %s", self.files.certificate)
         except BackstayError as problem:
             self._stamp = stamp  # log this once for each change of the files, not for each handshake
             _log.warning(
-                "the server keeps its old certificate, because the new certificate cannot be loaded: %s (%s)",
+                "keeping the old server certificate because the new one cannot be loaded: %s (%s)",
                 problem.what,
                 problem.why,
             )
@@ -78,9 +78,7 @@ class ListenerCertificates[Made]:
         try:
             name, alternatives, serial, (begins, ends) = _identify(certificate)
         except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType) as problem:
-            _log.warning(
-                "the server rejected a client, because the client's certificate cannot be decoded (%s)", _words(problem)
-            )
+            _log.warning("rejected a client because its certificate cannot be decoded (%s)", _words(problem))
             return None
         if (
             not begins <= datetime.now(UTC) <= ends
@@ -103,7 +101,7 @@ class ListenerCertificates[Made]:
                 self._revoked = _read_revoked(path)
             except BackstayError as problem:
                 _log.warning(
-                    "the server keeps the old certificate revocation list, because the new list cannot be loaded: %s (%s)",
+                    "keeping the old certificate revocation list because the new one cannot be loaded: %s (%s)",
                     problem.what,
                     problem.why,
                 )
@@ -176,7 +174,7 @@ def read_certificates(path: Path, data: bytes) -> list[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(data)
     except ValueError as problem:
-        raise unusable(path, f"it is not a certificate in PEM format: {_words(problem)}") from problem
+        raise unusable(path, f"it is not a PEM certificate: {_words(problem)}") from problem
 
 
 def _words(problem: Exception) -> str:
@@ -189,7 +187,7 @@ def _check_pair(files: TlsFiles) -> None:
         private = load_pem_private_key(read_file(files.key), password=None)
     except (ValueError, TypeError) as problem:
         raise unusable(
-            files.key, f"it must be a private key in PEM format, without a password: {_words(problem)}"
+            files.key, f"it must be an unencrypted private key in PEM format: {_words(problem)}"
         ) from problem
     form = Encoding.DER, PublicFormat.SubjectPublicKeyInfo
     if private.public_key().public_bytes(*form) != leaf.public_key().public_bytes(*form):

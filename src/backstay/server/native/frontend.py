@@ -129,9 +129,7 @@ class NativeFrontend:
 
     def _ended(self, why: str) -> None:
         if not self._is_stopping:
-            self.inbox.stop_for_defect(
-                "the server stopped, because its thread for connections has ended unexpectedly", why
-            )
+            self.inbox.stop_for_defect("the server stopped because its connection thread terminated unexpectedly", why)
 
 
 _EVENTS = (Op.OPEN, Op.MESSAGE, Op.HALF_CLOSE, Op.CANCEL)

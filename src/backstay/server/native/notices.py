@@ -80,7 +80,7 @@ class NoticeHandler:
             try:
                 self._answers[what](*details)
             except Exception:  # after any error, the next notices must still be handled
-                _log.exception("the server could not handle an event of a connection: %s", what)
+                _log.exception("failed to handle a connection event: %s", what)
 
     def _handshake(self, conn: Conn, listener_index: int) -> None:
         certificates = self._certificates[listener_index]
@@ -95,7 +95,7 @@ class NoticeHandler:
         if peer is not None and unverified is not None:
             peer = peer if is_valid(certificate, *unverified) else None
             if peer is None:
-                self._refused(self._inbox.peer(conn).address, "the signature with the client's key is invalid")
+                self._refused(self._inbox.peer(conn).address, "the client's signature is invalid")
         if peer is None:
             self._wire.decide(conn, False)
         else:
@@ -139,8 +139,8 @@ class NoticeHandler:
         if now - self._warned_at >= _WARN_AGAIN_SECONDS:
             self._warned_at = now
             _log.warning(
-                "the server rejected a client, because the server has too many open files: raise LimitNOFILE= in the server's "
-                "systemd unit, or `ulimit -n`, and restart the server"
+                "rejected a client because the server has too many open files; increase LimitNOFILE= in the systemd "
+                "unit (or `ulimit -n`) and restart the server"
             )
 
     def _slow(self, op: Op, seconds: float, asked: int, answered: int) -> None:

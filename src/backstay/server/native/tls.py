@@ -42,7 +42,7 @@ def wire_tls(files: TlsFiles) -> extension.TlsConfig:
             list(files.cipher_suites),
         )
     except ValueError as problem:
-        raise Unservable(f"the TLS library rustls cannot use {files.certificate}: {problem}") from problem
+        raise Unservable(f"the TLS library (rustls) cannot use {files.certificate}: {problem}") from problem
 
 
 def _check_key(authority: x509.Certificate) -> None:
@@ -56,5 +56,5 @@ def _check_key(authority: x509.Certificate) -> None:
         is_known = isinstance(key, ed25519.Ed25519PublicKey)
     if not is_known:
         raise Unservable(
-            f"the TLS library rustls does not support the key of the CA {authority.subject.rfc4514_string()}"
+            f"the TLS library (rustls) does not support the key of the CA {authority.subject.rfc4514_string()}"
         )

@@ -159,7 +159,7 @@ class Checkpointing:
             self._bytes -= size
             self._rest_until = now + _SHARE_OF_TIME * (now - self._started_at)
         else:
-            _log.error("%s; no data is lost, and the server tries again in %d s", self._failure, _RETRY_SECONDS)
+            _log.error("%s; no data was lost, retrying in %d s", self._failure, _RETRY_SECONDS)
             self._retry_at = now + _RETRY_SECONDS
             self._must_rewrite = True
         for callback in callbacks:

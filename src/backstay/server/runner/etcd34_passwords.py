@@ -56,7 +56,7 @@ def hash_plain_passwords(store: DurableStore, passwords: PasswordHashes) -> None
             store.submit([encode_request(request)], _ignore)
             store.journal.append([])
     store.state.access.unhashed.clear()
-    _log.info("hashed the plain passwords that etcd 3.4 had written into the log")
+    _log.info("hashed the plain-text passwords that etcd 3.4 had written to the WAL")
 
 
 def has_passwords_only_in_log(store: DurableStore) -> bool:

@@ -72,7 +72,7 @@ class KeyChange:
             else:
                 self._end()
                 _log.error(
-                    "the server could not encrypt all values with the new key; it tries again after the next reload or restart",
+                    "failed to re-encrypt all values with the new key; the server will retry after the next reload or restart",
                     extra=fields(error=str(failure)),
                 )
 
@@ -115,14 +115,14 @@ class KeyChange:
     def _finish(self, sealing: Sealing) -> None:
         if sealing.writers:
             message = (
-                "all values are encrypted with the new key; "
-                "you may remove older keys from the file, but keep a copy of them for older backups"
+                "all values are now encrypted with the new key; you can remove older keys from the file, but keep a "
+                "copy of them for older backups"
             )
             _log.info(message, extra=fields(keys=sealing.writer_names))
         else:
             _log.info(
-                "all values are stored as plain text; "
-                "you may remove the keys from the file, but keep a copy of them for older backups"
+                "all values are now stored in plain text; you can remove the keys from the file, but keep a copy of "
+                "them for older backups"
             )
         self._end()
 
@@ -135,6 +135,6 @@ class KeyChange:
                 self.begin(following)
             except BackstayError as problem:
                 _log.error(
-                    "the server cannot use the newest version of the --encryption-config file, and keeps its present keys",
+                    "cannot use the updated --encryption-config file; keeping the current keys",
                     extra=fields(error=str(problem)),
                 )

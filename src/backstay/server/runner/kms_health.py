@@ -37,11 +37,11 @@ class PluginWatch:
         except BackstayError as problem:
             if not self.is_failing:
                 _log.warning(
-                    "the KMS plugin does not answer; this server continues without it, but could not start again",
+                    "the KMS plugin is not responding; the server will keep running, but cannot be restarted without it",
                     extra=fields(error=str(problem)),
                 )
             self.is_failing = True
         else:
             if self.is_failing:
-                _log.info("the KMS plugin answers again")
+                _log.info("the KMS plugin is responding again")
             self.is_failing = False

@@ -230,7 +230,7 @@ class StoreRunner:
         try:
             work()
         except Exception:
-            _log.exception("background work of the store failed")
+            _log.exception("a background task failed")
         finally:
             self._places.release()
 
@@ -278,7 +278,7 @@ class StoreRunner:
         try:
             self.handler.auto_compact(at, identity)
         except Refused as refused:  # for example, a client has compacted at a newer revision
-            _log.info("no automatic compaction at revision %d: %s", at, refused)
+            _log.info("skipped automatic compaction at revision %d: %s", at, refused)
 
     # --- checkpoints ---
 
@@ -323,8 +323,8 @@ class StoreRunner:
                 checkpoint(store)
         except (BackstayError, FormatError) as problem:
             _log.warning(
-                "if you start etcd 3.4 on this data directory, it rejects the newest passwords: the server could not update "
-                "the database file (%s)",
+                "etcd 3.4 would reject recently set passwords in this data directory, because the server could not "
+                "update the database file (%s)",
                 problem,
             )
 

@@ -113,11 +113,11 @@ def _text(name: str, value: Any, origin: str) -> str | None:
     elif kind in (FlagType.NUMBER, FlagType.SIGNED, FlagType.DURATION):
         if isinstance(value, int) and not isinstance(value, bool):
             return f"{value}ns" if kind is FlagType.DURATION else str(value)
-        wanted = "a whole number of nanoseconds" if kind is FlagType.DURATION else "a whole number"
+        wanted = "an integer number of nanoseconds" if kind is FlagType.DURATION else "an integer"
     else:
         if isinstance(value, str):
             return value
-        wanted = "a string (put it into quotes)"
+        wanted = "a string (enclose it in quotes)"
     raise errors.SettingInvalid(
-        f"`{name}` has an invalid value, {value!r}"[:200], where=origin, why=f"it must be {wanted}"
+        f"`{name}` has an invalid value: {value!r}"[:200], where=origin, why=f"it must be {wanted}"
     )

@@ -14,12 +14,12 @@ class FlagType(Enum):
 
     TEXT = "text"
     SWITCH = "true or false"
-    NUMBER = "a whole number, 0 or more"
-    SIGNED = "a whole number"
+    NUMBER = "a non-negative integer"
+    SIGNED = "an integer"
     DURATION = "a duration such as 5s, 10m or 100ms"
-    URLS = "addresses such as http://127.0.0.1:2379, with commas between them"
-    WORDS = "words with commas between them"
-    GATES = "pairs such as CompactHashCheck=true, with commas between them"
+    URLS = "a comma-separated list of URLs such as http://127.0.0.1:2379"
+    WORDS = "a comma-separated list"
+    GATES = "a comma-separated list of pairs such as CompactHashCheck=true"
 
 
 class Group(Enum):
@@ -33,7 +33,7 @@ class Group(Enum):
     LOGGING = "Logging"
     FEATURES = "Features"
     UNSAFE = "Unsafe"
-    FORMER = "Flags of earlier releases"
+    FORMER = "Flags from earlier releases"
 
 
 class FlagSupport(Enum):

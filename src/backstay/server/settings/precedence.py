@@ -46,8 +46,8 @@ def _add_environment(given: dict[str, Given], environment: Mapping[str, str]) ->
             raise errors.SettingInvalid(
                 f"`{variable}` and `--{name}` are both set",
                 where=variable,
-                why="etcd does not accept an environment variable and a flag for the same setting",
-                next_step="unset the variable, or omit the flag",
+                why="etcd does not allow the same setting to be specified as both an environment variable and a flag",
+                next_step="unset the environment variable or omit the flag",
             )
         elif text:
             given[name] = Given(text, variable)
@@ -61,7 +61,7 @@ def _present_names(given: Mapping[str, Given], notices: list[Notice]) -> dict[st
     for name, setting in given.items():
         now = RENAMED.get(name, name)
         if now != name:
-            notices.append(Notice(f"--{name} is now called --{now}", fields={"flag": name}))
+            notices.append(Notice(f"--{name} has been renamed to --{now}", fields={"flag": name}))
             if now in given:
                 raise errors.SettingInvalid(
                     f"`--{name}` and `--{now}` are both set",

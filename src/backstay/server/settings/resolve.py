@@ -31,7 +31,7 @@ _LONGEST_ELECTION = 50_000
 _HEARTBEATS_PER_ELECTION = 5
 _BCRYPT_COSTS = range(4, 32)
 _EVERYWHERE = ("0.0.0.0", "::", "")
-_UNSAFE = "writes are not synced to disk: a power cut loses acknowledged writes"
+_UNSAFE = "fsync is disabled, so a power failure will lose acknowledged writes"
 
 
 class Resolved(NamedTuple):
@@ -48,7 +48,7 @@ def resolve(given: Mapping[str, Given]) -> Resolved:
         if name in FLAGS:
             _check_support(FLAGS[name], texts, notices)
         elif name != ONLY_IN_FILES:
-            raise errors.SettingInvalid(f"`{name}` is not a setting of etcd", where=texts.origin(name))
+            raise errors.SettingInvalid(f"`{name}` is not an etcd setting", where=texts.origin(name))
     _check_times(texts)
     _check_gates(texts)
     name = texts.text("name")
@@ -121,7 +121,7 @@ def _check_support(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
         raise errors.SettingUnsupported(
             f"`--{name}={text}` is not supported",
             where=texts.origin(name),
-            why=f"`backstay serve` lacks this feature of etcd: {flag.meaning}",
+            why=f"`backstay serve` does not implement this etcd feature: {flag.meaning}",
             next_step=flag.remark,
         )
     if flag.etcd_says:
@@ -134,13 +134,13 @@ def _check_times(texts: Texts) -> None:
     heartbeat, election = texts.number("heartbeat-interval"), texts.number("election-timeout")
     for name, value in (("heartbeat-interval", heartbeat), ("election-timeout", election)):
         if not value:
-            raise texts.invalid(name, "it must be more than 0")
+            raise texts.invalid(name, "it must be greater than 0")
     if _HEARTBEATS_PER_ELECTION * heartbeat > election:
         raise texts.invalid(
             "election-timeout", f"{election} ms is less than 5 times the heartbeat interval of {heartbeat} ms"
         )
     if election > _LONGEST_ELECTION:
-        raise texts.invalid("election-timeout", f"{election} ms is more than {_LONGEST_ELECTION} ms")
+        raise texts.invalid("election-timeout", f"{election} ms exceeds the maximum of {_LONGEST_ELECTION} ms")
 
 
 def _check_cluster(texts: Texts, name: str, peers: tuple[Url, ...]) -> None:
@@ -151,27 +151,27 @@ def _check_cluster(texts: Texts, name: str, peers: tuple[Url, ...]) -> None:
     for part in texts.text("initial-cluster").split(","):
         member, equals, text = part.strip().partition("=")
         if not equals or not member:
-            raise texts.invalid("initial-cluster", f"{part.strip()!r} is not of the form NAME=PEER-URL")
+            raise texts.invalid("initial-cluster", f"{part.strip()!r} is not in the format NAME=PEER-URL")
         try:
             members.setdefault(member, set()).add(go_syntax.url(text))
         except ValueError as problem:
             raise texts.invalid("initial-cluster", str(problem)) from None
     if len(members) > 1:
         raise errors.SeveralMembersWanted(
-            f"--initial-cluster names {len(members)} members: {', '.join(members)}",
+            f"--initial-cluster lists {len(members)} members: {', '.join(members)}",
             where=texts.origin("initial-cluster"),
             why="`backstay serve` always runs as a single member",
         )
     if name not in members:
         raise texts.invalid(
             "initial-cluster",
-            f"the initial cluster does not contain this member, {name!r}",
-            f"write --initial-cluster={name}={','.join(url.text for url in peers)}, or omit it",
+            f"the initial cluster does not contain this member ({name!r})",
+            f"use --initial-cluster={name}={','.join(url.text for url in peers)}, or omit the flag",
         )
     if members[name] != set(peers):
         raise texts.invalid(
             "initial-cluster",
-            f"its URLs for {name!r} differ from --initial-advertise-peer-urls, {','.join(url.text for url in peers)}",
+            f"its URLs for {name!r} do not match --initial-advertise-peer-urls ({','.join(url.text for url in peers)})",
             "set both to the same URLs",
         )
 
@@ -192,7 +192,7 @@ def _streams(texts: Texts) -> int:
         return UNLIMITED_STREAMS
     found = texts.number("max-concurrent-streams")
     if found > UNLIMITED_STREAMS:
-        raise texts.invalid("max-concurrent-streams", f"it is more than {UNLIMITED_STREAMS}")
+        raise texts.invalid("max-concurrent-streams", f"it exceeds the maximum of {UNLIMITED_STREAMS}")
     return found
 
 
@@ -212,7 +212,7 @@ def _auto_compaction(texts: Texts) -> AutoCompaction | None:
             kept = int(retention) * HOUR if retention.isdecimal() else go_syntax.duration(retention)
     except ValueError as problem:
         wanted = "revisions" if mode is CompactionMode.REVISION else "hours, or a duration such as 30m"
-        raise texts.invalid(name, str(problem), f"write a number of {wanted}") from None
+        raise texts.invalid(name, str(problem), f"specify a number of {wanted}") from None
     return AutoCompaction(mode, kept) if kept else None
 
 
@@ -224,12 +224,12 @@ def _auth(texts: Texts, notices: list[Notice]) -> dict[str, Any]:
     for part in parts if kind == "jwt" else ():
         key, equals, value = part.partition("=")
         if not equals:
-            raise texts.invalid("auth-token", f"{part!r} is not of the form OPTION=VALUE")
+            raise texts.invalid("auth-token", f"{part!r} is not in the format OPTION=VALUE")
         if key in options:
-            raise texts.invalid("auth-token", f"{key!r} is given twice")
+            raise texts.invalid("auth-token", f"{key!r} is specified more than once")
         options[key] = value
     if kind == "jwt" and not options.get("sign-method"):
-        raise texts.invalid("auth-token", "jwt needs the option sign-method, and pub-key or priv-key")
+        raise texts.invalid("auth-token", "jwt requires the sign-method option and either pub-key or priv-key")
     cost = texts.number("bcrypt-cost")
     if cost not in _BCRYPT_COSTS:
         default = int(FLAGS["bcrypt-cost"].default)
@@ -250,7 +250,7 @@ def _log_outputs(texts: Texts) -> tuple[str, ...]:
         raise errors.SettingUnsupported(
             "`--log-outputs=systemd/journal` is not supported",
             where=texts.origin("log-outputs"),
-            next_step="omit --log-outputs: the log then goes to stderr, which systemd writes to its journal by default",
+            next_step="omit --log-outputs to log to stderr, which systemd sends to the journal by default",
         )
     if "default" in outputs and len(outputs) > 1:
         raise texts.invalid("log-outputs", "`default` cannot be combined with other outputs")
@@ -266,6 +266,6 @@ def _check_gates(texts: Texts) -> None:
         try:
             gates[name] = go_syntax.switch(value)
         except ValueError:
-            raise texts.invalid("feature-gates", f"{part!r} is not of the form {name}=true") from None
+            raise texts.invalid("feature-gates", f"{part!r} is not in the format {name}=true") from None
     if gates.get("LeaseCheckpointPersist") and not gates.get("LeaseCheckpoint"):
-        raise texts.invalid("feature-gates", "LeaseCheckpointPersist=true needs LeaseCheckpoint=true")
+        raise texts.invalid("feature-gates", "LeaseCheckpointPersist=true requires LeaseCheckpoint=true")

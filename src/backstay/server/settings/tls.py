@@ -12,7 +12,10 @@ ONLY_IN_FILES = "client-cert-allowed-cn"
 """This setting exists only in etcd's configuration file. There is no flag for it."""
 
 _MISSING_FOR_METRICS = "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url"
-_IGNORED = "no client certificates are required, so this setting has no effect and every client is accepted: add --client-cert-auth"
+_IGNORED = (
+    "this setting has no effect because client certificates are not required, so all clients are accepted; add "
+    "--client-cert-auth"
+)
 
 
 def read_tls(
@@ -34,11 +37,11 @@ def read_tls(
         cipher_suites=texts.words("cipher-suites"),
     )
     if tls.maximum_version and tls.minimum_version > tls.maximum_version:
-        raise texts.invalid("tls-min-version", f"it is newer than --tls-max-version, {tls.maximum_version}")
+        raise texts.invalid("tls-min-version", f"it is higher than --tls-max-version ({tls.maximum_version})")
     if tls.cipher_suites and tls.minimum_version == "TLS1.3":
         raise texts.invalid(
             "cipher-suites",
-            "the cipher suites of TLS 1.3 cannot be configured, and --tls-min-version is TLS1.3",
+            "cipher suites cannot be configured when --tls-min-version is TLS1.3",
             "omit --cipher-suites, or set --tls-min-version=TLS1.2",
         )
     if (tls.certificate is None) != (tls.key is None):
@@ -46,15 +49,15 @@ def read_tls(
         raise texts.invalid(there, f"--{missing} is missing", "set both --cert-file and --key-file, or neither")
     if tls.allowed_common_names and tls.allowed_hostnames:
         raise texts.invalid(
-            "client-cert-allowed-hostname", "client-cert-allowed-cn is set too", "set only one of the two"
+            "client-cert-allowed-hostname", "client-cert-allowed-cn is also set", "set only one of them"
         )
     notices += [Notice(_IGNORED, fields={"flag": f"--{name}"}) for name in _ignored_rules(tls)]
     for url in (*urls, *metrics):
         if url.secure and tls.certificate is None and not tls.make_certificate:
             raise texts.invalid(
                 "listen-metrics-urls" if url in metrics else "listen-client-urls",
-                _MISSING_FOR_METRICS if url in metrics else f"{url.text} needs a certificate",
-                "set --cert-file and --key-file (`backstay pki` creates them), or --auto-tls",
+                _MISSING_FOR_METRICS if url in metrics else f"{url.text} requires a certificate",
+                "set --cert-file and --key-file (you can create them with `backstay pki`), or use --auto-tls",
             )
         if not url.secure and tls.certificate is not None:
             said = "The scheme of client URL is HTTP while client key/cert files are presented; ignored client key/cert files"

@@ -73,4 +73,4 @@ class Texts:
         try:
             return read(self.text(name))
         except ValueError as problem:
-            raise self.invalid(name, str(problem), f"write {FLAGS[name].kind.value}") from None
+            raise self.invalid(name, str(problem), f"specify {FLAGS[name].kind.value}") from None

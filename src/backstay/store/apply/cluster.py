@@ -82,7 +82,7 @@ def apply_v2(cluster: Membership, request: requests.V2Request) -> None:
     if request.path == _V2_VERSION:
         cluster.version = request.value
     elif found := _V2_ATTRIBUTES.fullmatch(request.path):
-        fields = membership.parse_object(request.value.encode(), "attributes of a member")
+        fields = membership.parse_object(request.value.encode(), "member attributes")
         name = membership.read_text(fields.get("name"), "name")
         urls = membership.read_texts(fields, "clientURLs")
         attributes = requests.MemberAttributes(name, urls)

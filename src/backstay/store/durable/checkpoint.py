@@ -113,7 +113,7 @@ class ChildBuilder:
         command = python_command("backstay.store.durable.checkpoint_child", *words)
         with self._lock:
             if self._is_stopped:
-                raise _failed(target, "it was stopped")
+                raise _failed(target, "the checkpoint was cancelled")
             # The child reads its standard input, which closes when this process ends for any reason; then the child exits.
             child = self._child = subprocess.Popen(
                 command, env=python_environment(),
@@ -131,7 +131,7 @@ class ChildBuilder:
         if child.returncode:
             lines = output.decode(errors="replace").strip().splitlines()
             raise _failed(
-                target, lines[-1] if lines else f"the process that builds it ended with status {child.returncode}"
+                target, lines[-1] if lines else f"the checkpoint process exited with status {child.returncode}"
             )
 
     def stop(self) -> None:

@@ -65,9 +65,9 @@ def build_database(member: Path, index: int, target: Path, disk: StoreDisk, *, s
         log.entries.clear()
         if known + len(entries) != index:
             raise errors.DirectoryInconsistent(
-                f"entry {index} is not in the write-ahead log",
+                f"entry {index} is not in the WAL",
                 where=str(member),
-                why=f"the log ends at entry {log.last_index}",
+                why=f"the WAL ends at entry {log.last_index}",
             )
         state = load_state(database, Interest(logged_requests(entries)))
         if sealing is not None and state.sealing_note is not None:

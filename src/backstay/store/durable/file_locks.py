@@ -52,7 +52,7 @@ def lock_exclusively(descriptor: int, path: Path) -> None:
             raise errors.DirectoryInUse(
                 f"`{path}` is in use",
                 where=str(path),
-                why="a running etcd or backstay holds its lock",
-                next_step="stop the other process, or choose another data directory",
+                why="it is locked by a running etcd or backstay process",
+                next_step="stop the other process or choose a different data directory",
             ) from problem
         # Any other error means that the file system (network or FUSE) does not support locks, so no process has locked the file.

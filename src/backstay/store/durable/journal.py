@@ -126,7 +126,7 @@ class Journal:
 
     def _refuse_when_closed(self) -> None:
         if self._is_closed:
-            raise self.failure or _stopped(str(self._directory), "the store was closed")
+            raise self.failure or _stopped(str(self._directory), "the database was closed")
 
 
 def _explain(segments: Segments, problem: Exception) -> BackstayError:
@@ -139,7 +139,7 @@ def _explain(segments: Segments, problem: Exception) -> BackstayError:
 
 
 def _stopped(where: str, why: str) -> BackstayError:
-    return errors.JournalStopped("the store can no longer write to its write-ahead log", where=where, why=why)
+    return errors.JournalStopped("the server can no longer write to its WAL", where=where, why=why)
 
 
 # --- the native writer ---

@@ -181,9 +181,10 @@ def check_store(directory: Path, options: StoreOptions | None = None) -> None:
 def _refuse_file(directory: Path) -> None:
     if os.path.isfile(directory):
         raise errors.TargetUnwritable(
-            f"`{directory}` is a file, but a store needs a data directory",
+            f"`{directory}` is a file, but the server requires a data directory",
             next_step=advice(
-                "if it is a snapshot, run `backstay restore {} --to restored/`, and then `backstay serve --data-dir restored`",
+                "if it is a snapshot, run `backstay restore {} --to restored/` followed by `backstay serve "
+                "--data-dir restored`",
                 directory,
             ),
         )
@@ -215,14 +216,14 @@ def _without_version_gaps(
         gap = last_version_gap(database)
         release_pages(database.buffer)
     if is_miscounted(database, gap):
-        return database, [GAPS_LEFT.at(DATABASE, f"real etcd has stored a wrong version at revision {gap}")]
+        return database, [GAPS_LEFT.at(DATABASE, f"etcd stored an incorrect version at revision {gap}")]
     if not gap:
         return database, []
     try:
         close_version_gaps(database, path, locks, disk)
     except (errors.TargetFull, errors.TargetUnwritable) as problem:
-        return database, [GAPS_LEFT.at(DATABASE, f"the file could not be written again: {problem.what}")]
-    _log.info("closed the version gaps that an earlier release had left in %s", path)
+        return database, [GAPS_LEFT.at(DATABASE, f"the file could not be rewritten: {problem.what}")]
+    _log.info("closed the version gaps left by an earlier release in %s", path)
     state.index.compact(stored_compact_revision(database))  # the index must not name records that the new file lacks
     mended = open_base(path)
     state.base = Base(mended)
@@ -272,9 +273,9 @@ def _refuse_lost_log(directory: Path) -> None:
     wal_dir = directory / MEMBER / WAL
     if not file_status.is_dir(wal_dir) or not any(parse_segment_name(path.name) for path in wal_dir.iterdir()):
         raise errors.LogInvalid(
-            f"the write-ahead log of `{directory}` is missing",
+            f"the WAL in `{directory}` is missing",
             where=str(wal_dir),
-            why="the directory contains no .wal files"
+            why="the directory does not contain any .wal files"
             if file_status.is_dir(wal_dir)
             else "the directory does not exist",
             next_step=advice(
@@ -296,9 +297,9 @@ def _refuse_lost_database(member: Path) -> None:
     path = member / SNAP / DATABASE
     if not file_status.exists(member / WAL / FIRST_SEGMENT) or read_segments(member / WAL, 0).usable_snapshots[1:]:
         raise errors.DirectoryInconsistent(
-            f"the database of `{member.parent}` is missing",
+            f"the database in `{member.parent}` is missing",
             where=str(path),
-            why="the write-ahead log lacks the oldest changes, so backstay cannot rebuild the database from it",
+            why="the WAL no longer contains the oldest changes, so backstay cannot rebuild the database from it",
             next_step=advice("restore a snapshot: `backstay snapshot restore FILE --data-dir NEW/`"),
         )
 
@@ -311,7 +312,7 @@ def _refuse_damage(directory: Path, database: Database, log: Log) -> None:
             if finding.offset is not None:
                 where += f", offset {finding.offset}"
             raise errors.LogInvalid(
-                f"the write-ahead log of `{directory}` is damaged",
+                f"the WAL in `{directory}` is corrupt",
                 where=where,
                 why=finding.evidence,
                 next_step=finding.remedy,
@@ -319,15 +320,15 @@ def _refuse_damage(directory: Path, database: Database, log: Log) -> None:
     applied = consistent_index(database)
     why = ""
     if log.last_index < applied:
-        why = f"the database includes entry {applied}, but the log ends at entry {log.last_index}"
+        why = f"the database includes entry {applied}, but the WAL ends at entry {log.last_index}"
     elif log.entries and log.entries[0].index != applied + 1:
-        why = f"the database ends at entry {applied}, but the log continues with entry {log.entries[0].index}"
+        why = f"the database ends at entry {applied}, but the WAL resumes at entry {log.entries[0].index}"
     if why:
         raise _mismatch(directory, why, _without_log(directory))
 
 
 def _mismatch(directory: Path, why: str, next_step: str) -> errors.BackstayError:
-    what = f"the database and the log of `{directory}` do not match"
+    what = f"the database and the WAL in `{directory}` do not match"
     return errors.DirectoryInconsistent(what, where=str(directory), why=why, next_step=next_step)
 
 
@@ -335,7 +336,7 @@ def _without_log(directory: Path) -> str:
     """The next step if the database is usable, but not together with the log."""
     database = directory / MEMBER / SNAP / DATABASE
     command = suggest(OWN, "backstay snapshot restore {} --skip-hash-check --data-dir NEW/", database)
-    return f"restore the database without the log into a new directory: `{command}`"
+    return f"restore the database into a new directory without the WAL: `{command}`"
 
 
 def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart:
@@ -346,14 +347,14 @@ def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart
         raise errors.DirectorySeveralMembers(
             f"`{directory}` belongs to a cluster of {len(members)} members",
             where=str(directory),
-            why=f"the members are {names}; `backstay serve` runs alone, and cannot ask the other members which of the last "
-            "writes were committed",
+            why=f"the members are {names}; `backstay serve` runs as a single member and cannot ask the other members "
+            "which of the last writes were committed",
         )
     if members and log.metadata.node_id not in members:
         raise errors.DirectoryInconsistent(
-            f"the write-ahead log and the database in `{directory}` belong to different members",
+            f"the WAL and the database in `{directory}` belong to different members",
             where=str(directory),
-            why=f"the log belongs to member {hex_id(log.metadata.node_id)}, but the database does not list this member",
+            why=f"the WAL belongs to member {hex_id(log.metadata.node_id)}, which is not listed in the database",
             next_step=_without_log(directory),
         )
     if log.hard_state is not None and log.hard_state.term >= state.term:
@@ -392,17 +393,15 @@ def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, give
         if sealing is not None:
             sealing.give_up(missing)
         return
-    step = "add --encryption-config with the key file of this store"
+    step = "add --encryption-config with the key file for this database"
     if sealing is not None:
         words = options("--without-key", names)
-        step = (
-            f"put the key back into the file; or, if the key is lost for good, add{words} to start without these values"
-        )
+        step = f"add the key back to the file or, if it is permanently lost, add{words} to start without these values"
     raise errors.StoreKeyMissing(
         f"values in `{directory}` are encrypted with the {plural(len(names), 'key')} {' and '.join(names)}",
         where=str(directory),
-        why="no --encryption-config is given"
+        why="--encryption-config was not specified"
         if sealing is None
-        else "the keys in the file of --encryption-config cannot decrypt these values",
+        else "the keys in the --encryption-config file cannot decrypt these values",
         next_step=step,
     )

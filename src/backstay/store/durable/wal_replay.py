@@ -77,7 +77,7 @@ def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], 
         log = wal.read_log(segments, from_index=from_index)
         if any(pages.lacks_pages for pages in guards):
             raise errors.SourceChanged(
-                f"another process changed `{directory}` while backstay read the files", where=str(directory)
+                f"another process modified `{directory}` while backstay was reading it", where=str(directory)
             )
         return log
     finally:
@@ -144,8 +144,8 @@ def replay(state: StoreState, entries: Iterable[LogEntry], where: Path) -> None:
             raise _unusable(
                 entry,
                 where,
-                "this release of backstay does not support the request in this entry",
-                "start a newer release of backstay, or real etcd, on this data directory",
+                "this version of backstay does not support the request in this entry",
+                "use a newer version of backstay, or etcd itself, with this data directory",
             )
 
 
@@ -161,7 +161,7 @@ def _put_plainly(state: StoreState, entry: LogEntry) -> bool:
 
 def _unusable(entry: LogEntry, where: Path, why: str, next_step: str = "") -> errors.BackstayError:
     return errors.LogInvalid(
-        f"the store cannot apply entry {entry.index} of its write-ahead log",
+        f"the server cannot apply WAL entry {entry.index}",
         where=str(where),
         why=why,
         next_step=next_step,

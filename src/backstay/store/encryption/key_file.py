@@ -47,14 +47,14 @@ def read_keys(text: str, where: str) -> list[bytes | None]:
         try:
             key = base64.b64decode(content, validate=True)
         except binascii.Error, ValueError:
-            _refuse("the line is not a key in base64", f"{where}:{number}")
+            _refuse("the line is not a base64-encoded key", f"{where}:{number}")
         if len(key) != KEY_SIZE:
-            _refuse(f"the key has {len(key)} bytes instead of {KEY_SIZE}", f"{where}:{number}")
+            _refuse(f"the key is {len(key)} bytes, expected {KEY_SIZE}", f"{where}:{number}")
         if key in keys:
             _refuse("the key is listed twice", f"{where}:{number}")
         keys.append(key)
     if not keys:
-        _refuse("the file contains no key", where)
+        _refuse("the file does not contain any keys", where)
     return keys
 
 
@@ -80,6 +80,6 @@ def _refuse(why: str, where: str) -> NoReturn:
         "the key file cannot be used",
         where=where,
         why=why,
-        next_step="write each key once, on its own line, as 32 bytes in base64; `backstay encryption new-key NEW-FILE` makes such "
-        "a file",
+        next_step="the file must list each key once, on a separate line, as 32 base64-encoded bytes; you can "
+        "generate one with `backstay encryption new-key NEW-FILE`",
     )

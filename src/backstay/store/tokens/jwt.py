@@ -56,7 +56,7 @@ class SignedTokens:
         self._ttl = ttl_seconds
         self._private: Key | None = None
         if private_key is None and public_key is None:
-            raise ValueError("jwt needs a key: add `priv-key=FILE` or `pub-key=FILE` to --auth-token")
+            raise ValueError("jwt requires a key; add `priv-key=FILE` or `pub-key=FILE` to --auth-token")
         try:
             if method in _DIGESTS:
                 self._tokens.unregister_algorithm(method)

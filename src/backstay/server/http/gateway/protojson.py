@@ -111,7 +111,7 @@ def _checked_value(value: Any, field: FieldDescriptor) -> Any:
         return _checked_message(value, field.message_type)
     if field.type == field.TYPE_BYTES:
         if not isinstance(value, str) or not _is_base64(value):
-            raise ValueError(f"the field {field.name} must be a string in base64")
+            raise ValueError(f"the field {field.name} must be a base64-encoded string")
         return value.translate(_TO_URL_SAFE_BASE64)
     if field.enum_type is not None and isinstance(value, str):
         return value if value in field.enum_type.values_by_name else ""  # an unknown name is ignored, even "1"
@@ -124,7 +124,7 @@ def _integer(value: Any, field: FieldDescriptor) -> int:
         number = Decimal(value)
         if -limit <= number < limit and number == int(number):
             return int(number)
-    raise ValueError(f"the field {field.name} must be an integer in the range of its type")
+    raise ValueError(f"the field {field.name} must be an integer within the range of its type")
 
 
 def _is_base64(text: str) -> bool:
