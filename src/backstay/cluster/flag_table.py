@@ -152,4 +152,4 @@ def successor_of(name: str) -> str:
 
 
 def _instead(name: str) -> str:
-    return f"; write {new}" if (new := successor_of(name)) else ""
+    return f"; use {new} instead" if (new := successor_of(name)) else ""
