@@ -41,7 +41,7 @@ class Mistake(NamedTuple):
     right: str | None = ""
 
     def __str__(self) -> str:
-        return f"{self.why}; write --{self.name}={self.right}" if self.right else self.why
+        return f"{self.why}; use --{self.name}={self.right}" if self.right else self.why
 
 
 class Fault(Enum):
