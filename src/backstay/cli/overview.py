@@ -30,18 +30,18 @@ STEPS: dict[str, tuple[Example, ...]] = {
         Example("snapshot save", "sudo backstay snapshot save backup.db", "save and verify this host's etcd"),
         Example("drill", "sudo backstay drill backup.db", "test the backup in a real etcd"),
     ),
-    "Set it up": (
+    "Set up": (
         Example("config init", "sudo backstay config init --to DIR", "configure storage and schedule"),
         Example("deploy systemd", "sudo backstay deploy systemd --start", "back up now and on a schedule"),
     ),
-    "See that it works": (Example("status", "sudo backstay status", "check that backups are healthy"),),
-    "Look inside": (
+    "Check the status": (Example("status", "sudo backstay status", "check that backups are healthy"),),
+    "Inspect": (
         Example("console", "sudo backstay console", "browse backups and changes"),
         Example("kube get", "sudo backstay kube get backup.db pods -A", "list objects, like kubectl get"),
         Example("kube shell", "sudo backstay kube shell backup.db", "use kubectl, helm or k9s on it"),
         Example("kube top", "sudo backstay kube top live", "show what is using database space"),
     ),
-    "Get something back": (
+    "Restore": (
         Example("kube restore", "sudo backstay kube restore -n NAME", "restore a deleted namespace"),
         Example("restore", "sudo backstay restore --to old.db", "restore a backup to a file"),
     ),

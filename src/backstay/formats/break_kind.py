@@ -24,6 +24,11 @@ class BreakKind(Enum):
         return self.name.lower().replace("_", "-")
 
     @property
+    def description(self) -> str:
+        """The text for messages, which can change because it is not stored."""
+        return _DESCRIPTIONS[self]
+
+    @property
     def is_suspicion(self) -> bool:
         """Whether this may also be ordinary life. A suspicion keeps a backup, and does nothing else."""
         return self is BreakKind.KEYS_LOST
@@ -32,6 +37,17 @@ class BreakKind(Enum):
     def is_deletion(self) -> bool:
         """Whether etcd has kept its history, so that the break is over when the keys are back."""
         return self in (BreakKind.KEYS_LOST, BreakKind.ALL_KEYS_LOST)
+
+
+_DESCRIPTIONS = {
+    BreakKind.WENT_BACK: "etcd went back to an earlier revision because it was wiped or restored",
+    BreakKind.OTHER_HISTORY: "etcd's history has diverged because it was wiped or restored",
+    BreakKind.CHANGES_LOST: "etcd went back to an earlier state and is missing archived changes",
+    BreakKind.KEYS_LOST: "etcd has lost more keys than `max_key_loss` allows",
+    BreakKind.ALL_KEYS_LOST: "etcd has lost all user keys, which exceeds `max_key_loss`",
+    BreakKind.REVERTED: "the host that took the backup was reverted to an earlier state, possibly together with etcd",
+    BreakKind.NEW_HOSTS: "only new hosts were set up, and they cannot check whether etcd still contains this data",
+}
 
 
 def encode_hold_reason(kind: BreakKind) -> str:

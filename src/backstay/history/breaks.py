@@ -27,7 +27,7 @@ class Break:
         return self.kind in (BreakKind.WENT_BACK, BreakKind.OTHER_HISTORY, BreakKind.CHANGES_LOST)
 
     def __str__(self) -> str:
-        return f"{self.kind.value} ({self.evidence})"
+        return f"{self.kind.description} ({self.evidence})"
 
 
 def find_break(

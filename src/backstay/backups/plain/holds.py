@@ -116,7 +116,7 @@ def _is_of(destination: Destination, backup: str, cluster: Origin) -> bool:
 
 
 def _open_hold(destination: Destination, backup: str, hold: HoldFile, kept: KeptBackup | None) -> OpenHold:
-    what = BreakKind.KEYS_LOST.value if hold.is_suspicion else "etcd was wiped, restored or reverted"
+    what = BreakKind.KEYS_LOST.description if hold.is_suspicion else "etcd was wiped, restored or reverted"
     return OpenHold(
         backup=backup,
         source=address_of(destination, backup),
