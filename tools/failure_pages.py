@@ -38,11 +38,11 @@ def _findings(cause: str) -> Iterator[str]:
     codes = [f"`{kind.code}`" for kind in kinds]
     if codes != [f"`{cause}`"]:
         yield ""
-        yield f"The [list of codes]({_CODES}) has the remedy for each finding of this cause: {', '.join(codes)}."
+        yield f"The [list of codes]({_CODES}) describes how to fix each related finding: {', '.join(codes)}."
     rows = [row for row in signatures.ALL if row.proves in kinds and row.remedy]
     if rows:
         yield ""
-        yield "| if the log contains | do this |"
+        yield "| log message | solution |"
         yield "|---|---|"
         yield from (f"| {_quoted(row.says)} | {_sentences(row.remedy)} |" for row in rows)
     yield ""

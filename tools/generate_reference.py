@@ -65,10 +65,11 @@ def commands_page() -> str:
     every = [ctx for ctx in contexts(context(build_root(), NAME)) if not _is_below_ctl(ctx)]
     common = common_options(every)
     lines = [
-        "# Commands", "", "Made from the help of the commands by `tools/generate_reference.py`.",
-        "REPO is a repository: a directory or bucket with backups. An *identity* is a secret key that decrypts them, and a",
-        "*recipient* is its public key. The [glossary](glossary.md) explains the other terms.",
-        "", f"## {COMMON}", "", "Every command takes `-h, --help`, and names which of these groups it takes.",
+        "# Commands", "", "This page is generated from the command-line help by `tools/generate_reference.py`.",
+        "REPO is a repository: a directory or bucket that stores backups. An *identity* is a private key that decrypts",
+        "backups, and a *recipient* is the corresponding public key. Other terms are defined in the [glossary](glossary.md).",
+        "", f"## {COMMON}", "",
+        "Every command accepts `-h, --help`. The entry for each command lists which of the following option groups it accepts.",
     ]  # fmt: skip
     for title, records in common.items():
         lines += ["", f"### {_heading(title)}", "", *_options_table(title, list(records.values()))]
@@ -82,11 +83,11 @@ def ctl_page() -> str:
     below = [ctx for ctx in contexts(context(build_root(), NAME)) if _is_below_ctl(ctx)]
     shared = sections(next(ctx for ctx in below if ctx.info_name == "get"))
     lines = [
-        "# etcdctl's commands",
+        "# etcdctl-compatible commands",
         "",
-        "Made from the help of the commands by `tools/generate_reference.py`. The options that they share are at the end;",
-        "the `snapshot` commands take only some of those.",
-        "[The guide](../guide/ctl.md) lists the differences from etcdctl.",
+        "This page is generated from the command-line help by `tools/generate_reference.py`.",
+        "Shared options are listed at the end of the page; the `snapshot` commands accept only some of them.",
+        "For differences from etcdctl, see the [`ctl` guide](../guide/ctl.md).",
     ]
     for ctx in below:
         if not isinstance(ctx.command, click.Group):
@@ -197,10 +198,12 @@ def codes_page() -> str:
              if each.severity is not None]  # fmt: skip
     return "\n".join(
         [
-            "# Codes", "", "`backstay explain CODE` prints one entry. A code keeps its meaning; its wording may change.",
+            "# Error and finding codes", "", "Run `backstay explain CODE` to print the entry for a single code.",
+            "The meaning of a code is stable across releases, but the wording of its message may change.",
             "", "## Errors", "", "| code | exit | who must act | retry | meaning | next step |",
             "| --- | --- | --- | --- | --- | --- |", *rows,
-            "", "## Findings", "", "The table gives the usual severity. A command may report another one, depending on the case.",
+            "", "## Findings", "", "The table shows the default severity of each finding.",
+            "A command may report a different severity depending on the circumstances.",
             "", "| code | severity | meaning | remedy |", "| --- | --- | --- | --- |", *found,
         ]
     ) + "\n"  # fmt: skip

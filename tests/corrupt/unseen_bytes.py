@@ -22,7 +22,7 @@ from tests.corrupt.small_snapshot import content, map_of
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "what-verify-cannot-see.md"
 
-_NOTHING_COVERS = "no checksum covers these bytes, and the new value looks valid"
+_NOTHING_COVERS = "these bytes are not covered by a checksum, and the modified value appears valid"
 _UNUSED = "etcd does not use these bytes"
 
 
@@ -39,44 +39,43 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
     UndetectedBytes("unused rest of a meta page", 8032, 8032, _UNUSED),
     UndetectedBytes("unused rest of a page", 4197, 4197, _UNUSED),
     UndetectedBytes("free page", 4096, 4096, _UNUSED),
-    UndetectedBytes("bucket sequence", 80, 80, "a counter of bbolt that etcd never uses"),
+    UndetectedBytes("bucket sequence", 80, 80, "a bbolt counter that etcd does not use"),
     UndetectedBytes("value", 903, 903, _NOTHING_COVERS),
     UndetectedBytes(
         "key name",
         560,
         453,
-        "the name of a key in etcd; `verify` notices a change only if the key has other records to compare with",
+        "the name of an etcd key; `verify` detects a change only if the key has other records to compare with",
     ),
     UndetectedBytes(
         "version",
         27,
         0,
-        "none in this file; but if a compaction has left only one record of a key, `verify` cannot recount its writes",
+        "none in this file, but `verify` cannot check the version if compaction has left only one record of a key",
     ),
     UndetectedBytes(
         "revision key",
         513,
         22,
-        "the revision under which a record is stored; a compaction leaves gaps between revisions, so a changed number "
-        "can look valid",
+        "the revision under which a record is stored; compaction leaves gaps between revisions, so a modified number "
+        "can appear valid",
     ),
-    UndetectedBytes("lease: a value", 13, 2, "the time to live; " + _NOTHING_COVERS),
-    UndetectedBytes("members: a value", 120, 69, "names and URLs; " + _NOTHING_COVERS),
-    UndetectedBytes("authUsers: a value", 34, 20, "password hash and names of roles; " + _NOTHING_COVERS),
-    UndetectedBytes("authRoles: a value", 18, 5, "type and keys of a permission; " + _NOTHING_COVERS),
+    UndetectedBytes("lease: a value", 13, 2, "the lease TTL; " + _NOTHING_COVERS),
+    UndetectedBytes("members: a value", 120, 69, "member names and URLs; " + _NOTHING_COVERS),
+    UndetectedBytes("authUsers: a value", 34, 20, "password hash and role names; " + _NOTHING_COVERS),
+    UndetectedBytes("authRoles: a value", 18, 5, "permission type and key range; " + _NOTHING_COVERS),
     UndetectedBytes("auth: authRevision", 8, 8, "a counter; " + _NOTHING_COVERS),
-    UndetectedBytes("cluster: clusterVersion", 5, 2, "a release of etcd; " + _NOTHING_COVERS),
-    UndetectedBytes("meta: storageVersion", 5, 2, "a release of etcd; " + _NOTHING_COVERS),
+    UndetectedBytes("cluster: clusterVersion", 5, 2, "an etcd version; " + _NOTHING_COVERS),
+    UndetectedBytes("meta: storageVersion", 5, 2, "an etcd version; " + _NOTHING_COVERS),
     UndetectedBytes(
-        "meta: consistent_index", 8, 8, "only the write-ahead log shows the right index; a restore writes a new value"
+        "meta: consistent_index", 8, 8, "the index can only be checked against the WAL, and a restore overwrites it"
     ),
-    UndetectedBytes("meta: term", 8, 8, "only the write-ahead log shows the right term; a restore writes a new value"),
+    UndetectedBytes("meta: term", 8, 8, "the term can only be checked against the WAL, and a restore overwrites it"),
     UndetectedBytes(
         "meta: confState",
         52,
         10,
-        "this entry is JSON, and a field with a changed name just looks like an unknown field; "
-        "a restore writes a new value",
+        "this entry is JSON, so a modified field name is treated as an unknown field; a restore overwrites the entry",
     ),
 )
 
@@ -111,39 +110,39 @@ def page() -> str:
     seen = sum(Counter(map_of(content())).values())
     rows = "\n".join(f"| {each.kind} | {each.bytes} | {each.unseen} | {each.reason} |" for each in UNSEEN)
     return f"""\
-# What verify cannot see
+# Limits of snapshot verification
 
-A snapshot ends with a SHA-256. With it, `backstay snapshot verify` detects a change of any byte. But a copy of etcd's
-database file has no SHA-256, and someone who changes a snapshot on purpose can compute a new one. In these two cases,
-`verify` can only check that the content is consistent, and some changes remain undetected.
+An etcd snapshot ends with a SHA-256 checksum, which allows `backstay snapshot verify` to detect a change to any byte.
+However, a copy of etcd's database file does not include this checksum, and an attacker who modifies a snapshot can
+recompute it. In these two cases, `verify` can only check that the contents are consistent, so some changes go undetected.
 
-The table lists these changes. We took a small snapshot with every kind of content, and changed one bit in each of its
-{seen} bytes, one byte at a time (`tests/corrupt/unseen_bytes.py`). The test treated the SHA-256 as correct each time.
+The table below lists these changes. It was produced by flipping one bit in each of the {seen} bytes of a small snapshot
+that contains every kind of data, one byte at a time, and treating the SHA-256 as valid (`tests/corrupt/unseen_bytes.py`).
 
-bbolt is the library that writes etcd's database. The file consists of pages; the first two, the meta pages, are its header.
-A record is one version of one key.
+etcd stores its database with the bbolt library. The file consists of pages, of which the first two are meta pages that
+serve as its header. A record is one version of one key.
 
-The database has named sections, the buckets. In the table below, "auth: authRevision" means the entry `authRevision` in the
-bucket `auth`, and "lease: a value" means the content of any entry in the bucket `lease`.
+The database is divided into named buckets. In the table, "auth: authRevision" refers to the `authRevision` entry in the
+`auth` bucket, and "lease: a value" refers to the value of any entry in the `lease` bucket.
 
-| kind of byte | bytes | undetected changes | reason |
+| location | bytes | undetected changes | reason |
 | --- | ---: | ---: | --- |
 {rows}
 
-In this test, `verify` detected every change of the other kinds of bytes: page headers, element tables, bucket names and roots,
-revisions after the last compaction, `create_revision`, `mod_revision`, lease ids, compaction markers, alarms.
+In this test, `verify` detected every change to all other bytes, including page headers, element tables, bucket names and
+roots, revisions after the last compaction, `create_revision`, `mod_revision`, lease IDs, compaction markers and alarms.
 
-Two comparisons can find changed content that `verify` misses:
+You can detect modified data that `verify` misses in two ways:
 
-* Compare the HASH of `snapshot status` with the HASH that you noted when the file was saved.
-* Compare the HashKV (`backstay hashkv`) with that of another member or another copy, at the same revision and the same
-  compact revision. HashKV covers keys and values, but not leases, users and members.
+* Compare the HASH reported by `snapshot status` with the value that you recorded when the snapshot was saved.
+* Compare the HashKV (`backstay hashkv`) with the HashKV of another member or a separate copy of the data, at the same
+  revision and compact revision. HashKV covers keys and values, but not leases, users or members.
 
-Two more problems cannot be detected from a single file:
+Two other problems cannot be detected from a single file:
 
-* If the newest records are missing, the file looks like an older snapshot.
-* A member with etcd 3.5.0 to 3.5.2 could lose writes in a crash. `verify` warns if the file may come from such a release
-  (`release-suspect`). Only a comparison with another member shows whether writes are missing.
+* If the newest records are missing, the file is indistinguishable from an older snapshot.
+* etcd 3.5.0 to 3.5.2 can lose writes in a crash. `verify` prints a warning (`release-suspect`) if the file may have been
+  written by one of these versions, but only a comparison with another member can show whether writes are missing.
 """
 
 
