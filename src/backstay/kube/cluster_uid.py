@@ -9,11 +9,11 @@ def why_other_cluster(before: Objects, after: Objects) -> str:
     old, new = (objects.get(objects.find("namespaces"), "kube-system") for objects in (before, after))
     if old is None:
         return ""
-    opening = f"the {after.source.describe()} looks like another cluster, or has lost all its data"
+    opening = f"the {after.source.describe()} appears to be a different cluster, or has lost all of its data"
     if new is None:
-        return f"{opening}: it has no namespace kube-system"
+        return f"{opening}: it has no kube-system namespace"
     uids = {text(namespace.json, "metadata", "uid") for namespace in (old, new)} - {""}
-    return f"{opening}: its namespace kube-system has another uid" if len(uids) > 1 else ""
+    return f"{opening}: its kube-system namespace has a different UID" if len(uids) > 1 else ""
 
 
 def is_same_etcd(one: Objects, other: Objects) -> bool:

@@ -11,11 +11,11 @@ _ON_A_NODE = ("hostPath", "local")
 _MOUNT_SETTINGS = ("fsType", "readOnly", "secretRef", "type")
 _PROVISIONER = "storage.kubernetes.io/csiProvisionerIdentity"
 _KEEPING_DRIVERS = {
-    "efs.csi.aws.com": "EFS keeps the directory of a deleted access point by default",
-    "nfs.csi.k8s.io": "the directory is kept or archived if the driver's onDelete says so",
-    "smb.csi.k8s.io": "the directory is kept or archived if the driver's onDelete says so",
+    "efs.csi.aws.com": "by default, EFS retains the directory of a deleted access point",
+    "nfs.csi.k8s.io": "the directory may have been retained or archived, depending on the driver's onDelete setting",
+    "smb.csi.k8s.io": "the directory may have been retained or archived, depending on the driver's onDelete setting",
 }
-_ANY_STORAGE = "the storage may still have the disk, or a snapshot of it"
+_ANY_STORAGE = "the disk, or a snapshot of it, may still exist in the storage backend"
 
 
 def source_of(volume: JsonObject | None) -> JsonObject:
@@ -66,7 +66,7 @@ def where_data_may_lie(volume: JsonObject | None) -> str:
         return f"look for {name} or archived-{name} in {share}: NFS provisioners often only rename the directory"
     if csi := mapping(volume, "spec", "csi"):
         driver = text(csi, "driver")
-        return f"look for {text(csi, 'volumeHandle')} of {driver}: {_KEEPING_DRIVERS.get(driver, _ANY_STORAGE)}"
+        return f"look for {text(csi, 'volumeHandle')} (driver {driver}): {_KEEPING_DRIVERS.get(driver, _ANY_STORAGE)}"
     for kind, source in source_of(volume).items():
         return f"look for {kind} {' '.join(map(str, source.values()))}: {_ANY_STORAGE}"
     return _ANY_STORAGE

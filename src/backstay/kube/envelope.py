@@ -65,11 +65,11 @@ def open_envelope(value: bytes) -> Envelope:
     while position < size:
         tag, position = protowire.read_varint(value, position, size)
         if tag & 7 != protowire.BYTES:
-            raise FormatError("a field around the protobuf object has the wrong wire type", offset=position)
+            raise FormatError("a field in the protobuf envelope has the wrong wire type", offset=position)
         length, position = protowire.read_varint(value, position, size)
         stop = position + length
         if stop > size:
-            raise FormatError("the protobuf object is cut off", offset=position)
+            raise FormatError("the protobuf object is truncated", offset=position)
         number = tag >> 3
         if number == 1:
             api_version, kind = _type_meta(value, position, stop)

@@ -25,17 +25,20 @@ OWN_FINALIZERS = frozenset(
 _CONSEQUENCES = {
     "kubernetes": "Kubernetes deletes every object in the namespace",
     "foregroundDeletion": "Kubernetes deletes the objects that it owns",
-    "orphan": "the objects that it owns stay, without an owner",
+    "orphan": "the objects that it owns are orphaned",
     "customresourcecleanup.apiextensions.k8s.io": "Kubernetes deletes every object of this type",
-    "kubernetes.io/pvc-protection": "it is deleted when no Pod uses it, and a volume with the policy Delete then loses its data",
-    "kubernetes.io/pv-protection": "it is deleted with its claim, and with the policy Delete so is its data",
-    "external-provisioner.volume.kubernetes.io/finalizer": "with the policy Delete, the storage driver deletes the data",
-    "service.kubernetes.io/load-balancer-cleanup": "the cloud deletes the load balancer and releases its address",
-    "batch.kubernetes.io/job-tracking": "it is deleted when its Job has counted it",
-    "external-attacher": "it is deleted when the storage driver has detached the disk from its node",
-    "resources-finalizer.argocd.argoproj.io": "if Argo CD runs, it deletes everything that the application deployed",
+    "kubernetes.io/pvc-protection": "it is deleted once no pod uses it, and so is its data if the reclaim policy is Delete",
+    "kubernetes.io/pv-protection": "it is deleted with its PVC, and so is its data if the reclaim policy is Delete",
+    "external-provisioner.volume.kubernetes.io/finalizer": "if the reclaim policy is Delete, the storage driver deletes the data",
+    "service.kubernetes.io/load-balancer-cleanup": "the cloud provider deletes the load balancer and releases its address",
+    "batch.kubernetes.io/job-tracking": "it is deleted once its Job has recorded its status",
+    "external-attacher": "it is deleted once the storage driver has detached the disk from its node",
+    "resources-finalizer.argocd.argoproj.io": "if Argo CD is running, it deletes everything that the application deployed",
 }
-_UNKNOWN = "if the finalizer's controller runs, it deletes what the object stands for, possibly outside the cluster"
+_UNKNOWN = (
+    "if the finalizer's controller is running, it deletes the resources that the object represents, possibly outside "
+    "the cluster"
+)
 
 
 class PendingDeletion(NamedTuple):
@@ -49,11 +52,12 @@ class PendingDeletion(NamedTuple):
         """What happens when the deletion goes on."""
         known = (_CONSEQUENCES.get(name) or _CONSEQUENCES.get(name.partition("/")[0]) for name in self.finalizers)
         return (
-            "; ".join(dict.fromkeys(words or _UNKNOWN for words in known)) or "it is deleted when its grace period ends"
+            "; ".join(dict.fromkeys(words or _UNKNOWN for words in known))
+            or "it is deleted when its grace period expires"
         )
 
     def __str__(self) -> str:
-        return f"held by {', '.join(self.finalizers)}: {self.consequence}" if self.finalizers else self.consequence
+        return f"blocked by {', '.join(self.finalizers)}: {self.consequence}" if self.finalizers else self.consequence
 
 
 def is_terminating(json: JsonObject | None) -> bool:

@@ -25,7 +25,7 @@ class Release(NamedTuple):
         found = _TEXT.fullmatch(text.strip())
         if found is None:
             raise errors.Usage(
-                f"{text!r} is not a release of Kubernetes", next_step="write a release such as 1.34 or v1.34.4"
+                f"{text!r} is not a valid Kubernetes version", next_step="specify a version such as 1.34 or v1.34.4"
             )
         return cls(int(found[1]), int(found[2]))
 

@@ -74,8 +74,8 @@ def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everyw
     """Parse the words of a command line. Raises `Usage` and `ResourceUnknown`."""
     if not words:
         raise errors.Usage(
-            "the command needs a resource type or an etcd key",
-            next_step="add a type, such as pods, or a key, such as /registry/pods/default/web",
+            "a resource type or an etcd key is required",
+            next_step="specify a type, such as pods, or a key, such as /registry/pods/default/web",
         )
     where = None if everywhere else (namespace or DEFAULT_NAMESPACE)
     if any(word.startswith("/") for word in words):
@@ -87,8 +87,8 @@ def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everyw
     )
     if not resources:
         raise errors.Usage(
-            "the command needs a resource type or an etcd key",
-            next_step="add a type, such as pods, or a key, such as /registry/pods/default/web",
+            "a resource type or an etcd key is required",
+            next_step="specify a type, such as pods, or a key, such as /registry/pods/default/web",
         )
     names = tuple(dict.fromkeys(words[1:]))
     if not names:
@@ -100,8 +100,8 @@ def _slashed(word: str, objects: Objects) -> ObjectRequest:
     kind, slash, name = word.partition("/")
     if not slash or not kind or not name or "," in kind:
         raise errors.Usage(
-            f"{word!r} does not have the form TYPE/NAME",
-            next_step="write every object as TYPE/NAME, such as pods/web; or one type and then names, such as pods web db",
+            f"{word!r} is not in TYPE/NAME format",
+            next_step="specify every object as TYPE/NAME (pods/web), or specify one type followed by names (pods web db)",
         )
     if "/" in name:
         return ObjectRequest(key=word)  # `services/default/web`: a key without its prefix
@@ -126,7 +126,7 @@ def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects
     for head in objects.heads(Choice(resource)):
         identity = head.identity
         if identity.name == name:
-            return f"it is in namespace {identity.namespace}: {fragment('-n {}', identity.namespace)}"
+            return f"it exists in namespace {identity.namespace}; use {fragment('-n {}', identity.namespace)}"
         if namespace is None or identity.namespace == namespace:
             others.append(identity.name)
     for prefix in objects.layout.prefixes if namespace is not None or not resource.namespaced else ():
@@ -135,9 +135,9 @@ def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects
         if deleted:
             is_held = deleted[-1] > objects.source.compact_revision
             way = (
-                f": {fragment('--revision {}', deleted[-1] - 1)} shows it"
+                f"; use {fragment('--revision {}', deleted[-1] - 1)} to view it"
                 if is_held
-                else ", and its last state is compacted: look in an older backup"
+                else ", and its last version has been compacted; try an older backup"
             )
             return f"it was deleted at revision {deleted[-1]}{way}"
     begins = [candidate for candidate in others if candidate.startswith(name)]
@@ -166,8 +166,8 @@ def chosen(words: Sequence[str], objects: Objects, namespace: str | None, is_add
     if any(slashed):
         if not all(slashed):
             raise errors.Usage(
-                "one command cannot have both types (pods) and single objects (pods/web)",
-                next_step="run the command twice: once with the types, and once with the objects",
+                "resource types (pods) and individual objects (pods/web) cannot be mixed in one command",
+                next_step="run the command twice: once for the types and once for the objects",
             )
         named = [_one(word, objects, namespace, is_added) for word in words]
     elif len(words) > 1 and not all(_is_type(word, objects) for word in words[1:]):
@@ -222,7 +222,7 @@ def _type(word: str, objects: Objects) -> Resource:
         if objects.get(objects.find("namespaces"), word) is None:
             raise
         raise errors.ResourceUnknown(
-            problem.what, why=f"{word} is a namespace", next_step=f"choose the namespace with {fragment('-n {}', word)}"
+            problem.what, why=f"{word} is a namespace", next_step=f"select the namespace with {fragment('-n {}', word)}"
         ) from problem
 
 
@@ -249,9 +249,9 @@ def _one(word: str, objects: Objects, namespace: str | None, is_added: IsAdded |
     if len(heads) > 1:
         namespaces = _some([head.identity.namespace for head in heads])
         raise errors.Usage(
-            f"{len(heads)} {resource.resource} have the name {name}",
+            f"{len(heads)} {resource.resource} are named {name}",
             why=f"in {namespaces}",
-            next_step="choose one namespace with -n NAMESPACE",
+            next_step="select a namespace with -n NAMESPACE",
         )
     return resource, heads[0].key
 
@@ -323,7 +323,7 @@ def say_none_found(
         choices = (Choice(resource, question.namespace if resource.namespaced else None) for resource in asked)
         if rest := sum(1 for choice in choices for _ in objects.heads(choice)):
             reporting.note(
-                "No resources found with these labels or fields. Without --selector and --field-selector, the command would "
+                "No resources match these selectors. Without --selector and --field-selector, the command would "
                 f"find {rest}"
             )
             return
@@ -334,7 +334,9 @@ def say_none_found(
         heads = (head for resource in asked if resource.namespaced for head in objects.heads(Choice(resource)))
         others = sorted({head.identity.namespace for head in heads})
         hint = (
-            escaped(f"; other namespaces have some: {_some(others)} (add -n NAMESPACE, or -A for all)")
+            escaped(
+                f"; matching resources exist in other namespaces: {_some(others)} (add -n NAMESPACE, or -A for all)"
+            )
             if others
             else ""
         )
@@ -355,9 +357,9 @@ def excluded_by(
         kind, slash, name = word.partition("/")
         if not kind.strip(",") or (slash and not name) or "/" in name:
             raise errors.Usage(
-                f"{word!r} does not have the form TYPE or TYPE/NAME",
+                f"{word!r} is not in TYPE or TYPE/NAME format",
                 where="--exclude",
-                next_step="write a type or an object as for kubectl: secrets, configmap/app, namespace/test",
+                next_step="specify a type or an object as you would for kubectl: secrets, configmap/app, namespace/test",
             )
         resources = (objects.find(kind),) if name else chosen((kind,), objects, None).resources
         for resource in resources:

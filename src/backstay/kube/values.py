@@ -66,13 +66,13 @@ class Problem(NamedTuple):
 
 
 PROBLEMS: dict[str, str] = {
-    "encrypted": "encrypted at rest, and no --encryption-config was given",
-    "key-missing": "encrypted with a key or provider that is not in the given configuration",
-    "decryption-failed": "the value cannot be decrypted with the key that the value names",
-    "plugin-failed": "the key-management (KMS) plugin did not decrypt the key of the value",
-    "unknown-type": "this release of backstay does not know the type; the fields are shown by number",
-    "not-converted": "backstay cannot convert the stored API version; the object is shown in that version",
-    "damaged": "the stored value is damaged; everything that could be read is shown",
+    "encrypted": "encrypted at rest, and --encryption-config was not specified",
+    "key-missing": "encrypted with a key or provider that is not in the specified configuration",
+    "decryption-failed": "the value cannot be decrypted with the encryption key that it refers to",
+    "plugin-failed": "the key management (KMS) plugin did not decrypt the value's encryption key",
+    "unknown-type": "this version of backstay does not recognise the type, so fields are shown by number",
+    "not-converted": "backstay cannot convert from the stored API version, so the object is shown in that version",
+    "damaged": "the stored value is corrupt; only the readable parts are shown",
     "no-object": "the value is not a Kubernetes object",
 }
 """Every code that a `Problem` may have, with its meaning."""

@@ -157,7 +157,7 @@ class FolderSearch(Closing):
         since = self._recent.time_of(losses) or file.saved
         if file.next is None:
             return Gap(since=since, why=self._history.why_missing)
-        return Gap(since=since, until=file.next.saved, why="no backup has them")
+        return Gap(since=since, until=file.next.saved, why="no backup contains them")
 
 
 def _name(loss: Loss) -> str:

@@ -62,10 +62,10 @@ def ends_with_extra_backup(source: str, sources: Sources) -> bool:
 def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings, is_same: IsSameEtcd) -> str:
     """Nobody has asked for this backup, and it becomes `latest`. So it must be of the same etcd, and as complete."""
     if newest.of_kind(ObjectClass.COMPANIONS) and not settings.companions:
-        return "the last backup has companions, and no backstay.toml names them for this etcd"
+        return "the last backup includes control-plane files, but no backstay.toml sets `companions` for this etcd"
     try:
         with open_state(repository, State(newest)) as backup:
-            return "" if is_same(backup) else "the last backup is of another etcd"
+            return "" if is_same(backup) else "the last backup belongs to a different etcd cluster"
     except errors.KeyUnavailable:
         if settings.configured is None:
             raise

@@ -49,7 +49,7 @@ def open_job(request: RestoreRequest, caller: Caller, environment: Mapping[str, 
         request = replace(request, kubeconfig=kubeconfig_to_name(environment, root))
     access = read_access(environment, file=request.kubeconfig, context=request.context, root=root)
     with WatchedApiServer(access, environment) as api, ExitStack() as opened:
-        with caller.reporter.waiting("asking the API server"):
+        with caller.reporter.waiting("contacting the API server"):
             api.require_answer()
         yield RestoreJob(request, patches, caller, api, opened)
 
@@ -124,18 +124,20 @@ class RestoreJob:
         self._reminder.enter_context(self.state.name.named_in_advice())
         self._restore = self._selection.new_restore()
         if not self._caller.dry_run:
-            with self._reporter.waiting("waiting until deleted namespaces are gone"):
+            with self._reporter.waiting("waiting for namespace deletion to finish"):
                 self._restore.wait_for_namespaces()
         with self._reporter.waiting("comparing with the cluster"):
             plan = self._restore.plan()
         if not plan.steps and not plan.added and self._warn_of_empty_selection():
             return None
-        with self._reporter.waiting("looking for the rest of the accident"):
+        with self._reporter.waiting("looking for other objects affected by the incident"):
             wider = self._widen(plan)
             if self.has_person:
                 self.whole = self._plan_whole(plan, wider)
         if any(map(_is_untouched_claim, plan.of(Action.KEEP))):
-            self._reporter.note("the PersistentVolumeClaim still has its volume; etcd does not store the files in it")
+            self._reporter.note(
+                "the PersistentVolumeClaim is still bound to its volume; the files on the volume are not stored in etcd"
+            )
         if not plan.changes_cluster and plan.is_complete and not (plan.outside or plan.unrelated):
             self._note_period()
         return plan
@@ -164,11 +166,11 @@ class RestoreJob:
             with self._recorded(plan), self._reporter.waiting(f"restoring {len(plan.attempted)} objects"):
                 self._restore.run(plan)
         except KeyboardInterrupt:
-            way_back = advice("\nto undo what was replaced, run `{}`", self.undo_command) if self.undo_command else ""
+            way_back = advice("\nto undo the replacements, run `{}`", self.undo_command) if self.undo_command else ""
             raise errors.Interrupted(
                 "the restore was interrupted",
-                why="some objects are not restored yet",
-                next_step=advice("run the same command again to restore the others{}", way_back),
+                why="some objects have not been restored yet",
+                next_step=advice("rerun the command to restore the remaining objects{}", way_back),
             ) from None
         accident = self.choice.whole_accident
         restore = self.state.name.restore_at(accident.at if accident else "")
@@ -239,7 +241,7 @@ class RestoreJob:
             restore = selection.new_restore()
             whole = restore.plan()
         except errors.BackstayError as problem:  # a user may have rights in one namespace only
-            tell_detail(f"the rest of the accident cannot be planned: {problem.what}")
+            tell_detail(f"cannot plan a restore of the other objects affected by the incident: {problem.what}")
             return None
         if not (beyond := steps_beyond(plan, whole)) or not covers(whole, plan):
             return None
@@ -274,11 +276,14 @@ class RestoreJob:
             self._note_period()
             if not self.choice.period:
                 self._reporter.note(
-                    "another backup of this cluster may have the missing objects: run the same command with that backup as SOURCE"
+                    "another backup of this cluster may contain the missing objects; rerun the command with that "
+                    "backup as SOURCE"
                 )
             return True
         if wanted.labels is not None and wanted.missing_in is None:
-            self._reporter.warn(escaped(f"no selected object of the backup has the labels {self._request.selector}"))
+            self._reporter.warn(
+                escaped(f"none of the selected objects in the backup match the label selector {self._request.selector}")
+            )
         return False
 
     def _prepare(self, plan: Plan) -> None:
@@ -293,8 +298,7 @@ class RestoreJob:
         if plan.replaced:
             self.undo_command = undo_command(plan, undo_file, cluster)
             self._reporter.note(
-                f"the objects that are replaced or deleted are saved for {UNDO_KEPT_FOR.days} days, without encryption, "
-                f"in {directory}"
+                f"replaced and deleted objects are saved unencrypted in {directory} for {UNDO_KEPT_FOR.days} days"
             )
 
 

@@ -97,13 +97,15 @@ class KeyChoice:
             items = self._values(search, candidate)
             used = [search.deletions[key] for key in items.keys() - search.present.keys() if key in search.deletions]
             self._report_limits(search, used, has_deletion=bool(groups))
-        origin = "the last saved values" if candidate is None else f"{candidate.description} ({candidate.option})"
+        origin = (
+            "the most recently saved values" if candidate is None else f"{candidate.description} ({candidate.option})"
+        )
         self._caller.reporter.note(escaped(f"using {origin}"))
         return ChosenValues([items[key] for key in sorted(items)], origin)
 
     def _start(self) -> KeySearch:
         live = live_stretch(LiveSource(self._client), self._caller.clock.now())
-        with self._caller.reporter.waiting("reading etcd's history"):
+        with self._caller.reporter.waiting("reading etcd's revision history"):
             return KeySearch(self._wanted, live, frozenset(self._client.lease.leases()))
 
     def _search(self, opened: ExitStack) -> KeySearch:
@@ -123,7 +125,7 @@ class KeyChoice:
             if isinstance(problem, errors.Usage) or not (is_in_etcd and search.below_prefixes):
                 raise
             reporter.warn(
-                f"only etcd's own history was searched, because {self._source} cannot be read: {problem.what}"
+                f"only etcd's revision history was searched because {self._source} cannot be read: {problem.what}"
             )
             self._sources.on_omission()
             return search
@@ -154,7 +156,7 @@ class KeyChoice:
         absent = [f"the key {key_text(key)}" for key in search.unfound]
         for prefix in self._wanted.prefixes:
             if not any(key.startswith(prefix) for key in known):
-                absent.append(f"a key that begins with {key_text(prefix)}")
+                absent.append(f"a key with the prefix {key_text(prefix)}")
         if not absent:
             return
         if self._saved is not None:
@@ -163,9 +165,9 @@ class KeyChoice:
                 raise key_needed(self._saved.chosen.repository, self._saved.locked, purpose)
             self._report_unread()
         raise errors.KeyNotFound(
-            f"neither {self._source} nor etcd's own history contains {absent[0]}, so nothing was written"
+            f"neither {self._source} nor etcd's revision history contains {absent[0]}, so no changes were made"
             if self._source != LIVE
-            else f"etcd's own history does not contain {absent[0]}, so nothing was written",
+            else f"etcd's revision history does not contain {absent[0]}, so no changes were made",
             next_step=advice("check the name with `backstay keys SOURCE --deleted`, or specify an older backup"),
         )
 
@@ -175,31 +177,33 @@ class KeyChoice:
         candidates = [self._before(search, group) for group in open_groups]
         question = ""
         if self._wanted.overwrite:
-            question = "--overwrite needs to know which state to restore"
+            question = "--overwrite requires a restore point"
             candidates = [*self._earlier_states(search), *candidates]
         elif len(candidates) > 1:
             question = f"the missing keys were deleted in {len(candidates)} separate incidents"
         elif candidates and _has_restored_keys(search, groups[: groups.index(open_groups[0])]):
-            question = "the keys of the last deletion are back, and the missing keys were deleted earlier"
+            question = "the most recently deleted keys exist again, and the missing keys were deleted earlier"
         if not candidates:
             return self._before(search, groups[0]) if groups else None
         if not question:
             return candidates[0]
         if len(candidates) > _MOST_LISTED:
-            question += f"; these are the last {_MOST_LISTED - 1}, and the first"
+            question += f"; showing the last {_MOST_LISTED - 1} and the first"
             candidates = [*candidates[: _MOST_LISTED - 1], candidates[-1]]
         return candidates[self._answer(question, [str(candidate) for candidate in candidates])]
 
     def _answer(self, question: str, lines: Sequence[str]) -> int:
         caller = self._caller
         if caller.dry_run:
-            caller.reporter.warn("\n  ".join([f"{question}; without --at, the restore will ask:", *lines]))
+            caller.reporter.warn(
+                "\n  ".join([f"{question}; without --at, the restore will prompt you to choose:", *lines])
+            )
             return 0
         if caller.choose is None:
             raise errors.SourceUnclear(
                 question,
                 why="\n".join(lines),
-                next_step="repeat the command with one of these states; --dry-run shows what it would change",
+                next_step="rerun the command with one of these restore points; use --dry-run to preview the changes",
             )
         return caller.choose(question, lines)
 
@@ -217,7 +221,7 @@ class KeyChoice:
         for key in sorted(search.earlier_values):
             for (item, until), stretch, history in search.earlier_values[key].values():
                 written = self._when(search, history, item.mod_revision)
-                text = f"the state with the value of {key_text(key)} that was written at revision {item.mod_revision}"
+                text = f"the state with the value written to {key_text(key)} at revision {item.mod_revision}"
                 yield Candidate(stretch, until, text + written)
 
     def _when(self, search: KeySearch, history: int, revision: int, *, is_bounded: bool = True) -> str:
@@ -256,15 +260,15 @@ class KeyChoice:
         now = caller.clock.now()
         if gaps := [search.found_in[one.item.key].until for one in used if one.is_in_gap and not one.item.lease]:
             caller.reporter.warn(
-                f"no saved history contains the deletion of {counted(len(gaps), 'key')}, so changes to them after "
-                f"{moment_text(min(gaps), now)} UTC may be missing"
+                f"the deletion of {counted(len(gaps), 'key')} is not recorded in any saved history, so changes made "
+                f"after {moment_text(min(gaps), now)} UTC may be missing"
             )
         if (saved := self._saved) is None:
             return
         if saved.locked is not None and self._wanted.prefixes and not self._is_finished:
             text = (
-                f"the backups up to {moment_text(saved.locked.time, now)} UTC were not searched for deleted keys; "
-                "to include them, add --identity with a private key"
+                f"backups up to {moment_text(saved.locked.time, now)} UTC were not searched for deleted keys; to "
+                "include them, specify a private key with --identity"
             )
             if has_deletion:
                 caller.reporter.note(text)
@@ -285,9 +289,9 @@ class KeyChoice:
             first = min(unconfirmed, key=lambda one: (-one.history, one.until))
             option = search.found_in[first.item.key].option(first.until)
             raise errors.SourceUnclear(
-                "newer values of these keys may be saved but cannot be read, so nothing was written",
+                "newer values of these keys may have been saved but cannot be read, so no changes were made",
                 why="\n".join(reasons),
-                next_step=f"repeat the command when they can be read; or, to accept the older values, add `{option}`",
+                next_step=f"rerun the command once they can be read, or add `{option}` to accept the older values",
             )
 
     def _report_unread(self) -> None:

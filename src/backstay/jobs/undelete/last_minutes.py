@@ -63,7 +63,7 @@ class LastMinutes:
             with self._history(present) as history:
                 if history.live is not None:
                     revision = history.live.objects.revision
-                    with self._caller.reporter.waiting("saving the last changes"):
+                    with self._caller.reporter.waiting("saving the latest changes"):
                         reports = save_recent_changes(cluster, access, lambda: history.connection) or reports
         self.why_unsaved = why_no_archive_works(reports)
         return revision is not None and reports.get(self._copy, ArchiveReport()).revision >= revision
@@ -74,7 +74,9 @@ class LastMinutes:
             return None
         snapshot = self._take_snapshot(present, kept)
         if snapshot is not None and self._archived is None and not self.why_unsaved:
-            self._caller.reporter.note(f"etcd's history is saved in {self._source} for {span_text(EXTRA_KEPT)}")
+            self._caller.reporter.note(
+                f"etcd's revision history has been saved to {self._source} and will be retained for {span_text(EXTRA_KEPT)}"
+            )
         return snapshot
 
     def save_result(self, present: Present) -> None:
@@ -91,13 +93,13 @@ class LastMinutes:
             except errors.BackstayError as problem:
                 self.why_unsaved = problem.what
         if self.why_unsaved:
-            self._caller.reporter.note(f"the result is not backed up yet: {self.why_unsaved}")
+            self._caller.reporter.note(f"the result has not been backed up yet: {self.why_unsaved}")
 
     def warn_of_expiry(self) -> None:
         """Say how to save a state that only etcd has, unless an archive will store it."""
         caller = self._caller
         if self.why_unsaved:
-            caller.reporter.note(f"etcd's history is not saved: {self.why_unsaved}")
+            caller.reporter.note(f"etcd's revision history has not been saved: {self.why_unsaved}")
         elif self._archived is not None:
             return
         if self._is_folder or self.why_unsaved or self._source == LIVE:
@@ -108,7 +110,8 @@ class LastMinutes:
             save = suggest(OWN, "backstay backup {}{}{}", self._source, cluster, caller.connection_options)
         caller.reporter.warn(
             advice(
-                "run `{}` now: only etcd has the state just before the accident, and forgets it within minutes", save
+                "run `{}` now: the state just before the incident exists only in etcd and will be compacted within minutes",
+                save,
             )
         )
 

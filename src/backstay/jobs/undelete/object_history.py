@@ -78,11 +78,13 @@ class Period:
     def describe(self, now: datetime) -> str:
         """Such as `read from 27 Dec 02:00 UTC up to the running etcd`."""
         end = "the running etcd" if self.until is None else f"{moment_text(self.until, now)} UTC"
-        parts = [f"read from {moment_text(self.since, now)} UTC up to {end}"]
+        parts = [f"searched from {moment_text(self.since, now)} UTC up to {end}"]
         if self.locked:
-            parts.append(f"{counted(self.locked, 'other backup')} {plural(self.locked, 'needs', 'need')} --identity")
+            parts.append(
+                f"{counted(self.locked, 'other backup')} {plural(self.locked, 'requires', 'require')} --identity"
+            )
         if self.problem:
-            parts.append(f"a part cannot be read: {self.problem}")
+            parts.append(f"part of the history cannot be read: {self.problem}")
         elif self.has_gaps:
             parts.append("versions between backups may be missing")
         return "; ".join(parts)
@@ -116,7 +118,7 @@ def read_object_history(
         try:
             other = _read_copy(copy.sources, copy.source, settings, find_keys, reporter, keys)
         except errors.BackstayError as problem:
-            reporter.warn(f"{copy.source} may have more versions, but cannot be read: {problem.what}")
+            reporter.warn(f"{copy.source} may contain more versions but cannot be read: {problem.what}")
             continue
         versions = [version._replace(copy=copy.source) for version in other.versions]
         history = ObjectHistory(merged(history.versions, versions), _joined(history.period, other.period))

@@ -187,7 +187,7 @@ class StateSearch:
 
     def _unless_archive_is_locked(self, state: WholeState) -> WholeState:
         if (locked := self._timeline.locked_beyond(self._newest)) is not None:
-            raise key_needed(self._repository, locked, "read the newest changes", at=state.at)
+            raise key_needed(self._repository, locked, "read the latest changes", at=state.at)
         return state
 
     def _unless_skipped(self, state: WholeState) -> None:
@@ -197,10 +197,10 @@ class StateSearch:
 
     def _key_needed(self, scope: Scope, unfinished: Accident | None) -> errors.BackstayError:
         if unfinished is not None:
-            purpose = f"find the beginning of the accident in which {unfinished}"
+            purpose = f"find the start of the incident in which {unfinished}"
             at = self.state_before(unfinished).at
         else:
-            purpose = "search older backups for the last loss of these objects"
+            purpose = "search older backups for the most recent loss of these objects"
             at = self._newest_readable().at if self._open(self._newest_regular, scope).has_scope() else ""
             if not at and (meant := self._meant_namespace(scope)):
                 purpose += f"; or did you mean `{fragment('-n {}', meant)}`?"
@@ -357,7 +357,9 @@ class StateSearch:
         later = next((point for point in self._timeline.points if point.time > since), None)
         if later is None:
             return Gap(since=since, why=self._history.why_missing)
-        return Gap(since=since, until=later.time, why=COMPACTED if later.id in self._extra else "no backup has them")
+        return Gap(
+            since=since, until=later.time, why=COMPACTED if later.id in self._extra else "no backup contains them"
+        )
 
     def _deletions_around(self, accident: Accident) -> list[Loss] | None:
         """Return the deletions in any namespace at the time of `accident`, or None if no history has them."""
@@ -527,10 +529,10 @@ def state_search(
             points = tuple(point for point in points if point not in skipped)
             timeline = Timeline(repository, points)
         if timeline.is_locked(points[-1]):
-            raise key_needed(repository, points[-1], "read the newest backup")
+            raise key_needed(repository, points[-1], "read the latest backup")
         newest, problem = timeline.newest()
         if problem is not None:
-            reporter.warn(f"the newest changes in the archive cannot be read: {problem}")
+            reporter.warn(f"the latest changes in the change archive cannot be read: {problem}")
         with explaining_sweeps(repository), ExitStack() as one, ExitStack() as other:
             slots = cycle((one, other))  # the search reads two states at a time
 

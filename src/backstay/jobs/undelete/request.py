@@ -42,9 +42,10 @@ class RestoreRequest:
         for word in (part for argument in self.replace for part in parts_of(argument) or [argument]):
             if not word.partition("/")[2]:
                 raise errors.Usage(
-                    f"{word!r} does not have the form TYPE/NAME",
+                    f"{word!r} is not in TYPE/NAME format",
                     where="--replace",
-                    next_step="name each object that may be deleted; --dry-run without --replace prints the command",
+                    next_step="specify each object that may be deleted; to see the full command, run with --dry-run "
+                    "and without --replace",
                 )
         is_copy = self.to_namespace is not None
         if self.prune and (self.into_other_cluster or is_copy or self.missing_in is not None):
@@ -52,18 +53,20 @@ class RestoreRequest:
         if self.to_namespace is not None:
             self._check_copy(self.to_namespace)
         if self.with_volumes and (not self.into_other_cluster or is_copy):
-            raise errors.Usage("--with-volumes needs --into-other-cluster, and cannot be combined with --to-namespace")
+            raise errors.Usage(
+                "--with-volumes requires --into-other-cluster and cannot be combined with --to-namespace"
+            )
 
     def _check_copy(self, name: str) -> None:
         if self.missing_in is not None:
             raise errors.Usage("--to-namespace cannot be combined with --missing-in")
         if not self.namespace or self.namespace == name:
-            raise errors.Usage("--to-namespace needs -n with another namespace, which is copied")
+            raise errors.Usage("--to-namespace requires -n with a different namespace to copy from")
         if not _NAMESPACE.fullmatch(name):
             raise errors.Usage(
-                f"{name!r} is not a valid name for a namespace",
+                f"{name!r} is not a valid namespace name",
                 where="--to-namespace",
-                next_step="use at most 63 lower-case letters, digits and hyphens",
+                next_step="use at most 63 lowercase letters, digits and hyphens",
             )
 
     @cached_property

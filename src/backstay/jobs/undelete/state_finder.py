@@ -37,7 +37,7 @@ from backstay.text.times import moment_text
 from backstay.text.values import Revision, span_text
 
 _MOST_FIELDS = 3
-_SEARCHING = "looking for the last accident"
+_SEARCHING = "looking for the most recent incident"
 
 Choose = Callable[[StateSearch | FolderSearch], StateChoice]
 
@@ -148,9 +148,9 @@ class StateFinder:
             return
         name = copies.best.name
         raise errors.SourceUnclear(
-            f"the state in {name} may be out of date, so nothing was restored",
+            f"the data in {name} may be out of date, so no objects were restored",
             why="\n".join(omission.reason for omission in copies.omissions),
-            next_step=f"repeat the command when all copies can be read; or, to accept this state, name {name} as SOURCE",
+            next_step=f"rerun the command once all repositories can be read, or specify {name} as SOURCE to accept this state",
         )
 
     def save_result(self, present: Present) -> None:
@@ -175,7 +175,7 @@ class StateFinder:
             ):
                 choice = choose(search)
         except errors.BackstayError as problem:  # the user has named the state, and needs no search
-            tell_detail(f"the accident after this state is unknown: {problem.what}")
+            tell_detail(f"cannot identify the incident that followed this restore point: {problem.what}")
             return typed
         for state in (choice.likely, *choice.alternatives, *choice.other_versions):
             if state.accident and _is_state_before(state, at):
@@ -197,7 +197,7 @@ class StateFinder:
             with whole.open(self._source, SilentReporter()) as objects, self._caller.reporter.waiting(_SEARCHING):
                 return revoked_after(Losses(objects, scope), Revision(revision))
         except errors.BackstayError as problem:  # opening the state reports a revision that cannot be read
-            tell_detail(f"the accident after this state is unknown: {problem.what}")
+            tell_detail(f"cannot identify the incident that followed this restore point: {problem.what}")
             return frozenset()
 
     def _command_for(self, copy: Copy, selection: Command, state: WholeState) -> Command:
@@ -277,14 +277,14 @@ class StateFinder:
             last_minutes.warn_of_expiry()
             if last_minutes.why_unsaved and not self._is_folder and choice.accident is not None:
                 at = fragment("--at {}", choice.accident.first.revision)
-                reporter.note(f"to restore from that file, name it as SOURCE, with {at}")
+                reporter.note(f"to restore from that file, specify it as SOURCE and add {at}")
         return answer
 
     def _with_accident(self, answer: CopyAnswer, state: WholeState) -> ChosenState:
         choice = answer.choice
         reach = choice.accident.reach if choice.accident is not None and state.at == choice.likely.at else None
         since = choice.read_since or state.time or state.backup_time
-        period = f"read from {moment_text(since, self._caller.clock.now())} UTC up to now"
+        period = f"searched from {moment_text(since, self._caller.clock.now())} UTC up to now"
         return replace(
             self._use(answer.copy, state),
             whole_accident=state.whole_accident,
@@ -304,7 +304,7 @@ class StateFinder:
             source, sources = state.recent_source or backup, replace(sources, cluster="")
         if state.at:
             reporting.note(f"using {_in_short(state, now)}")
-            tell_detail(f"that is {_describe(state)}")
+            tell_detail(f"restore point: {_describe(state)}")
         warnings = list(self._lacks(state, backup))
         if state.gap is not None:
             if state.accident:
@@ -331,12 +331,16 @@ class StateFinder:
         for earlier in (part for lost in state.passed_over for part in _with_bindings_apart(lost)):
             names = escaped(summary(earlier.objects)) + " (later changes may be missing)" * earlier.is_before_gap
             yield advice(
-                "an earlier deletion has taken {}; if that was not intended, run `{}`", names, restoring(earlier)
+                "an earlier deletion removed {}; if that was unintentional, run `{}`", names, restoring(earlier)
             )
         if (lost := state.newer) and lost.objects:
             command = fragment("{}{}", restoring(lost), options("--overwrite", selection(lost)))
             names = escaped(summary(lost.objects))
-            yield advice("this state lacks the last version of {}; to get it, run `{}` afterwards", names, command)
+            yield advice(
+                "this restore point does not contain the latest version of {}; to restore that version, run `{}` afterwards",
+                names,
+                command,
+            )
 
 
 def _with_bindings_apart(lost: LostObjects) -> list[LostObjects]:
@@ -365,7 +369,7 @@ def _recent_sources(choice: StateChoice) -> set[str]:
 def _gap_text(gap: Gap, now: datetime) -> str:
     length = span_text(max((gap.until or now) - gap.since, timedelta(seconds=1)))
     return escaped(
-        f"up to {length} of changes after {moment_text(gap.since, now)} UTC may be missing, because {gap.why}"
+        f"up to {length} of changes after {moment_text(gap.since, now)} UTC may be missing because {gap.why}"
     )
 
 
@@ -374,7 +378,7 @@ def _warn_of_other_states(choice: StateChoice, reporting: Reporter) -> None:
     _warn_if_unsearched(choice, reporting)
     if choice.deleted_twice is not None:
         lines = map(_describe, choice.alternatives)
-        reporting.warn("\n  ".join([f"{_question(choice)}; --at chooses one of these states:", *lines]))
+        reporting.warn("\n  ".join([f"{_question(choice)}; use --at to select one of these restore points:", *lines]))
 
 
 def _ask_for_state(choice: StateChoice, caller: Caller, command: Callable[[WholeState], Command]) -> WholeState:
@@ -382,18 +386,20 @@ def _ask_for_state(choice: StateChoice, caller: Caller, command: Callable[[Whole
     _warn_if_unsearched(choice, caller.reporter)
     lines, question = [_describe(state) for state in choice.alternatives], _question(choice)
     if choice.other_versions:
-        caller.reporter.note("\n  ".join(["--at chooses another version:", *map(_describe, choice.other_versions)]))
+        caller.reporter.note(
+            "\n  ".join(["use --at to select a different version:", *map(_describe, choice.other_versions)])
+        )
     if not lines:
         return choice.likely
     if caller.dry_run:
-        caller.reporter.warn("\n  ".join([f"{question}; without --at, the restore will ask:", *lines]))
+        caller.reporter.warn("\n  ".join([f"{question}; without --at, the restore will prompt you to choose:", *lines]))
         return choice.likely
     if caller.choose is None:
         raise errors.SourceUnclear(
             question,
             why="\n".join(lines),
             next_step=advice(
-                "run the command for the state that you want; --dry-run shows what it would change:"
+                "run the command for the restore point that you want (add --dry-run to preview the changes):"
                 + "\n`{}`" * len(lines),
                 *map(command, choice.alternatives),
             ),
@@ -403,7 +409,7 @@ def _ask_for_state(choice: StateChoice, caller: Caller, command: Callable[[Whole
 
 def _question(choice: StateChoice) -> str:
     if choice.deleted_twice is None:
-        return "there are several states that you may mean"
+        return "there are several possible restore points"
     return escaped(f"the object {choice.deleted_twice} was deleted more than once, and its versions differ")
 
 
@@ -417,25 +423,27 @@ def _in_short(state: WholeState, now: datetime) -> str:
         when = f" ({moment_text(state.accident_time, now)} UTC)" if state.accident_time else ""
         return escaped(f"the state just before {state.accident}{when}")
     if state.time is not None:
-        place = f"the archive at {moment_text(state.time, now, seconds=True)} UTC"
+        place = f"the change archive at {moment_text(state.time, now, seconds=True)} UTC"
     else:
         place = (
-            "etcd's own history" if state.recent_source else f"the backup of {moment_text(state.backup_time, now)} UTC"
+            "etcd's revision history"
+            if state.recent_source
+            else f"the backup from {moment_text(state.backup_time, now)} UTC"
         )
-    return escaped(f"{place}: the last stored state before {state.accident}") if state.accident else place
+    return escaped(f"{place}: the last saved state before {state.accident}") if state.accident else place
 
 
 def _describe(state: WholeState) -> str:
-    place = f"the backup of {state.backup_time:%Y-%m-%d %H:%M:%S}Z"
+    place = f"the backup from {state.backup_time:%Y-%m-%d %H:%M:%S}Z"
     if state.recent_source:
-        place = "etcd's own history"
+        place = "etcd's revision history"
     elif state.time is not None:
-        place = f"the archive at {state.time:%Y-%m-%d %H:%M:%S}Z"
+        place = f"the change archive at {state.time:%Y-%m-%d %H:%M:%S}Z"
     elif "@" in state.at:
-        place = f"the history in {place}"
-    last = "the last stored state" if state.gap else "the last state"
-    why = f"{last} before {state.accident}" if state.accident else "the newest state"
-    version = "" if state.version is None else f"\n    it has {escaped(_version_text(state.version))}"
+        place = f"the revision history in {place}"
+    last = "the last saved state" if state.gap else "the last state"
+    why = f"{last} before {state.accident}" if state.accident else "the latest state"
+    version = "" if state.version is None else f"\n    contains {escaped(_version_text(state.version))}"
     name: str = fragment("--at {}", state.at)
     if state.file:
         name = "SOURCE " + fragment(
@@ -450,4 +458,4 @@ def _version_text(version: Version) -> str:
     written = last_write(obj.json) or text(obj.json, "metadata", "creationTimestamp")
     when = written.replace("T", " ") or f"revision {obj.mod_revision}"
     fields = ", ".join(version.fields[:_MOST_FIELDS]) + " and more" * (len(version.fields) > _MOST_FIELDS)
-    return f"{obj.identity.name} as of {when}" + (f", with another {fields}" if fields else "")
+    return f"{obj.identity.name} as of {when}" + (f", which differs in {fields}" if fields else "")

@@ -54,9 +54,10 @@ class Served:
         """Raise `Usage` if the server is that of `kube shell`. Compared with itself, a backup would lack nothing."""
         if self._git_version.endswith(SHELL_BUILD):
             raise errors.Usage(
-                "this kubeconfig leads to the backup of a `kube shell`, and not to a cluster",
+                "this kubeconfig points to a backup served by `kube shell`, not to a real cluster",
                 where=f"context {self._api.access.context}",
-                next_step="leave that shell with Ctrl-D and repeat the command, or add --kubeconfig with the file of your cluster",
+                next_step="exit that shell with Ctrl-D and rerun the command, or specify your cluster's kubeconfig "
+                "with --kubeconfig",
             )
 
     @functools.cached_property

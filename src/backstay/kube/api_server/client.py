@@ -121,18 +121,18 @@ class ApiServer(Closing):
             except ValueError:
                 # The message quotes the header that cannot be sent, which contains the token.
                 raise errors.ApiForbidden(
-                    "the token cannot be sent: it has a line break or other control characters",
+                    "the token cannot be sent because it contains a line break or other control characters",
                     where=f"context {self.access.context}",
-                    next_step="correct the token that the kubeconfig, or its login program, gives for this context",
+                    next_step="correct the token that the kubeconfig or its credential plugin provides for this context",
                 ) from None
             else:
                 if answer.status == 401 and tries < _TRIES and self._login.renew(number):
                     continue
                 if answer.status == 401:
                     raise errors.ApiForbidden(
-                        "the API server does not accept the credentials",
+                        "the API server rejected the credentials",
                         where=f"context {self.access.context}",
-                        next_step="log in to the cluster again, or renew the credentials of this context in the kubeconfig",
+                        next_step="log in to the cluster again, or renew this context's credentials in the kubeconfig",
                     )
                 if answer.status != 429 or tries >= _TRIES:
                     return answer
@@ -168,8 +168,8 @@ class ApiServer(Closing):
             return answer.body
         where = f"{method} {path}"
         if answer.status == 403:
-            raise errors.ApiForbidden("the API server refuses a request", where=where, why=answer.message)
-        raise TypeUnavailable("the API server cannot answer a request", where=where, why=answer.message)
+            raise errors.ApiForbidden("the API server denied a request", where=where, why=answer.message)
+        raise TypeUnavailable("the API server could not handle a request", where=where, why=answer.message)
 
     def close(self) -> None:
         """Close all connections."""

@@ -69,7 +69,7 @@ def _token_in(file: str) -> str:
         return read_small(file).decode("utf-8", "replace").strip()
     except OSError as problem:
         raise errors.ApiForbidden(
-            "the token file of the kubeconfig cannot be read",
+            "the token file specified in the kubeconfig cannot be read",
             where=file,
             why=problem.strerror or "",
             next_step="correct `tokenFile` in the kubeconfig",
@@ -85,10 +85,10 @@ def _tls(access: Access, certificate: str, key: str) -> ssl.SSLContext:
                 context.load_cert_chain(file, password=lambda: "")  # without `password`, OpenSSL asks on the terminal
     except (ssl.SSLError, ValueError) as problem:
         raise errors.ApiUnreachable(
-            "a certificate or key of the kubeconfig cannot be used",
+            "a certificate or private key in the kubeconfig cannot be used",
             where=f"context {access.context}",
             why=str(problem),
-            next_step=f"correct the certificates and the key of this context in the kubeconfig: {PEM_RULE}",
+            next_step=f"correct this context's certificates and private key in the kubeconfig: {PEM_RULE}",
         ) from problem
     return context
 
@@ -109,11 +109,13 @@ def _as_file(text: str) -> Iterator[str]:
 def _reason(problem: Exception) -> str:
     """Why the program failed, without its arguments and output, which may contain secrets."""
     if isinstance(problem, subprocess.CalledProcessError):
-        return f"it ended with status {problem.returncode}"
+        return f"it exited with status {problem.returncode}"
     if isinstance(problem, subprocess.TimeoutExpired):
-        return f"it did not end within {problem.timeout:.0f} seconds"
+        return f"it timed out after {problem.timeout:.0f} seconds"
     return (
-        (problem.strerror or "it cannot be started") if isinstance(problem, OSError) else "it printed no ExecCredential"
+        (problem.strerror or "it could not be started")
+        if isinstance(problem, OSError)
+        else "it did not return an ExecCredential"
     )
 
 
@@ -134,12 +136,11 @@ def _ask(plugin: Plugin, environment: Mapping[str, str]) -> Mapping[str, object]
         )
         status = json.loads(ended.stdout)["status"]
         if not isinstance(status, dict):
-            raise ValueError("it printed no status")
+            raise ValueError("its output does not contain a status field")
     except (OSError, subprocess.SubprocessError, ValueError, KeyError, TypeError) as problem:
         raise errors.ApiForbidden(
-            f"the login program {plugin.command!r} of the kubeconfig failed",
+            f"the kubeconfig's credential plugin {plugin.command!r} failed",
             why=_reason(problem),
-            next_step=plugin.hint
-            or "run `kubectl get namespaces`: it starts the same program, and may show the reason",
+            next_step=plugin.hint or "run `kubectl get namespaces`, which uses the same plugin and may show the reason",
         ) from None
     return status

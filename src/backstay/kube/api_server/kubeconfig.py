@@ -85,21 +85,24 @@ def read_access(
                 entries[name].setdefault(_name(entry.get("name")), _absolute(entry.get(name[:-1]), path.parent))
         current = current or _name(document.get("current-context") or "")
     if not current:
-        raise _unusable("no context is chosen", files, next_step="choose a context with --context")
+        raise _unusable("no context is selected", files, next_step="select a context with --context")
     chosen = entries["contexts"].get(current)
     if chosen is None:
         known = ", ".join(sorted(entries["contexts"])) or "none"
         raise _unusable(
-            f"the kubeconfig has no context {current!r}",
+            f"the context {current!r} does not exist in the kubeconfig",
             files,
-            why=f"the contexts are: {known}",
-            next_step="choose a context with --context, or another kubeconfig with --kubeconfig",
+            why=f"available contexts: {known}",
+            next_step="select a context with --context, or specify a different kubeconfig with --kubeconfig",
         )
     for kind in ("cluster", "user"):
         if chosen.get(kind) and _name(chosen[kind]) not in entries[f"{kind}s"]:
             known = ", ".join(sorted(entries[f"{kind}s"])) or "none"
             missing = _name(chosen[kind])
-            why = f"the context names the {kind} {missing!r}, which the kubeconfig does not have; its {kind}s are: {known}"
+            why = (
+                f"the context refers to the {kind} {missing!r}, which is not defined in the kubeconfig; available "
+                f"{kind}s: {known}"
+            )
             raise _unusable(
                 f"the context {current!r} cannot be used",
                 files,
@@ -114,7 +117,7 @@ def read_access(
             f"the context {current!r} cannot be used",
             files,
             why=str(problem),
-            next_step="correct the context in the kubeconfig, or choose another context with --context",
+            next_step="correct the context in the kubeconfig, or select a different context with --context",
         ) from problem
 
 
@@ -139,7 +142,7 @@ def _usual_files(environment: Mapping[str, str], root: Path | None) -> list[Path
         return [own]
     if root is not None and os.path.isfile(root / _KUBEADM):
         return [root / _KUBEADM]
-    raise errors.ApiUnreachable(f"there is no kubeconfig: {own} does not exist")
+    raise errors.ApiUnreachable(f"no kubeconfig was found: {own} does not exist")
 
 
 def _read(file: Path) -> dict[str, Any]:
@@ -148,7 +151,7 @@ def _read(file: Path) -> dict[str, Any]:
     except (OSError, ValueError) as problem:
         raise _malformed("the kubeconfig cannot be read", file, why=str(problem)) from problem
     if not isinstance(document, dict):
-        why = "the file is empty" if document is None else "it has no `clusters:`, `users:` and `contexts:`"
+        why = "the file is empty" if document is None else "it does not contain `clusters:`, `users:` or `contexts:`"
         raise _malformed("the file is not a kubeconfig", file, why=why)
     return document
 
@@ -179,9 +182,9 @@ def _access(
     server = _name(cluster.get("server") or "")
     if not server.startswith(("https://", "http://")):
         raise ValueError(
-            f"the `server` of the context's cluster does not begin with https://: {server!r}"
+            f"the `server` URL of the context's cluster does not begin with https://: {server!r}"
             if server
-            else "the context's cluster has no `server`"
+            else "the context's cluster does not specify a `server`"
         )
     for name in ("auth-provider", "username"):
         if cluster.get(name) or user.get(name):
@@ -212,7 +215,7 @@ def _proxy(server: str, configured: str, environment: Mapping[str, str]) -> str:
     named = configured or named_proxy(server, without_all)
     parts = urlsplit(named)
     if named and (parts.scheme not in ("http", "https", "socks5", "socks5h") or not parts.hostname or parts.port == 0):
-        raise ValueError("the address of the proxy must begin with http://, https:// or socks5://, and name a host")
+        raise ValueError("the proxy URL must begin with http://, https:// or socks5:// and include a host")
     return named
 
 
@@ -222,7 +225,7 @@ def _pem(entry: Mapping[str, Any], name: str) -> str:
         try:
             return pem_text(base64.b64decode("".join(str(inline).split()), validate=True))
         except (binascii.Error, ValueError) as problem:
-            raise ValueError(f"`{name}-data` is not a PEM file in base64") from problem
+            raise ValueError(f"`{name}-data` is not base64-encoded PEM data") from problem
     if not entry.get(name):
         return ""
     content = pem_text(read_small(str(entry[name])))
@@ -254,9 +257,7 @@ def _plugin(entry: object, server: str, authority: str, cluster: Mapping[str, An
 
 
 def _malformed(what: str, file: Path, *, why: str) -> errors.BackstayError:
-    next_step = (
-        "check the file and its permissions (only root may read admin.conf), or name another one with --kubeconfig"
-    )
+    next_step = "check the file and its permissions (only root can read admin.conf), or specify a different file with --kubeconfig"
     return errors.ConfigurationInvalid(what, where=str(file), why=why, next_step=next_step)
 
 

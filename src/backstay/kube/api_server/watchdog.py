@@ -71,19 +71,21 @@ class WatchedApiServer(ApiServer):
             try:
                 answer = probe.call("GET", _READS_ETCD)
                 if answer.status == 403 and "[-]etcd " in probe.call("GET", _READINESS).text:
-                    self._why_silent = "the API server cannot reach its etcd"
+                    self._why_silent = "the API server cannot reach etcd"
                 elif answer.status >= 500:
                     self._why_silent = f"the API server cannot read a namespace: {answer.message}"
             except errors.ApiUnreachable as failure:
                 if not isinstance(failure.__cause__, TimeoutError):
                     raise
-                self._why_silent = f"the API server has not answered a small read in {_PROBE_SECONDS:.0f} seconds"
+                self._why_silent = (
+                    f"the API server did not respond to a small read request within {_PROBE_SECONDS:.0f} seconds"
+                )
 
     def _require_not_silent(self) -> None:
         if self._why_silent:
             raise errors.ApiUnreachable(
-                "the cluster does not answer",
+                "the cluster is not responding",
                 where=f"{self.access.server}, context {self.access.context}",
                 why=self._why_silent,
-                next_step=advice("its etcd may be down: run `sudo backstay doctor` on a control-plane node"),
+                next_step=advice("etcd may be down; run `sudo backstay doctor` on a control-plane node"),
             )

@@ -118,11 +118,12 @@ class Relations:
             if uid in missing:
                 orphans.add_all(owner.owned)
         for subject, tally in orphans.by_subject.items():
-            yield ORPHAN.at(subject, f"{tally.count} with an owner that does not exist: {tally}")
+            yield ORPHAN.at(subject, f"{tally.count} whose owner does not exist: {tally}")
         for namespace, tally in self._in_namespaces.by_subject.items():
             if namespace not in self._namespaces and self._namespaces:
                 yield NO_NAMESPACE.at(
-                    namespace, f"this namespace does not exist, but etcd has objects in it: {tally.count} ({tally})"
+                    namespace,
+                    f"this namespace does not exist, but etcd still contains objects in it: {tally.count} ({tally})",
                 )
         for resource, tally in self._custom.by_subject.items():
             if resource not in self._defined:
@@ -131,13 +132,13 @@ class Relations:
             if volume and volume not in self._volumes:
                 yield NO_VOLUME.at(
                     f"persistentvolumeclaims {claim}",
-                    f"bound to the volume {volume}, which does not exist or is not bound",
+                    f"bound to the PersistentVolume {volume}, which does not exist or is not bound",
                 )
         for volume, (claim, uid) in self._volumes.items():
             if self._claim_uids.get(claim) != uid:
                 yield NO_VOLUME.at(
                     f"persistentvolumes {volume}",
-                    f"bound to the claim {claim}, which was deleted; if a claim with this name exists, it is a new claim",
+                    f"bound to the PVC {claim}, which was deleted; any existing PVC with this name is a new one",
                 )
         for resource, tally in self._ending.by_subject.items():
-            yield ENDING.at(resource, f"{tally.count} deleted long ago, but still present: {tally}")
+            yield ENDING.at(resource, f"{tally.count} deleted long ago but still present: {tally}")

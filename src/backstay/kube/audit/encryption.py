@@ -99,15 +99,15 @@ class EncryptionAudit:
             yield NOT_REWRITTEN.at(
                 resource,
                 f"{tally.count} of {self._totals[resource]} in plain text: {tally}",
-                remedy=f"write the objects again, so that the API server encrypts them: {rewrite_command(resource)}",
+                remedy=f"rewrite the objects so that the API server encrypts them: {rewrite_command(resource)}",
             )
         for subject, tally in self._unreadable.by_subject.items():
-            yield UNREADABLE.at(subject, f"{tally.count} cannot be decrypted with the configuration: {tally}")
+            yield UNREADABLE.at(subject, f"{tally.count} cannot be decrypted with this configuration: {tally}")
         for resource, tally in self._refused.by_subject.items():
             yield UNREADABLE.at(
                 resource,
-                f"{tally.count} in plain text, but {Outcome.IDENTITY_MISSING.value}: {tally}",
-                remedy="add `identity: {}` to the EncryptionConfiguration, as the last provider of this resource",
+                f"{tally.count} stored in plain text, but {Outcome.IDENTITY_MISSING.value}: {tally}",
+                remedy="add `identity: {}` to the EncryptionConfiguration as the last provider for this resource",
             )
         for subject, tally in self._stale.by_subject.items():
             yield STALE.at(subject, f"{tally.count} not encrypted with the current key: {tally}")
@@ -115,7 +115,7 @@ class EncryptionAudit:
             if writers and writers[0] == _IDENTITY and len(writers) > 1:
                 yield IDENTITY_FIRST.at(
                     resource,
-                    f"new objects are not encrypted, because `identity` is the first of the providers: {', '.join(writers)}",
+                    f"new objects are not encrypted because `identity` is the first provider: {', '.join(writers)}",
                 )
         for resource, tally in self._past.by_subject.items():
             yield PLAIN_PAST.at(resource, f"older revisions in plain text: {tally.count} ({tally})")

@@ -88,25 +88,23 @@ def _entries(present: str) -> list[dict[str, Any]]:
 def _steps(resources: Sequence[str]) -> list[str]:
     flag = f"--encryption-provider-config={PLACE}"
     return [
-        f"Copy the file to {PLACE} on every control-plane node: owner root, mode 0600. Also keep a copy, but NOT beside etcd's "
-        "backups: without its key, no backup of this etcd can be read.",
-        "With several API servers: first roll out the new provider in second place, so that all can decrypt; then this file.",
-        f"Set the flag {flag} of kube-apiserver and mount the file (kubeadm: /etc/kubernetes/manifests/kube-apiserver.yaml), "
-        "one node after the other; wait for `kubectl get --raw /readyz` each time.",
+        f"Copy the file to {PLACE} on every control-plane node (owner root, mode 0600). Also keep a copy, but NOT "
+        "with the etcd backups: without this encryption key, no backup of this etcd can be read.",
+        "If you run several API servers, first roll out the new provider in second position so that all of them can "
+        "decrypt, and then roll out this file.",
+        f"Set the kube-apiserver flag {flag} and mount the file (kubeadm: "
+        "/etc/kubernetes/manifests/kube-apiserver.yaml), one node at a time. After each node, wait until `kubectl "
+        "get --raw /readyz` succeeds.",
+        *(f"Rewrite the stored objects: {rewrite_command(resource)}" for resource in resources if "*" not in resource),
         *(
-            f"Write the stored objects again: {rewrite_command(resource)}"
-            for resource in resources
-            if "*" not in resource
-        ),
-        *(
-            f"Write every resource that {resource} matches again, in the same way: kubectl get RESOURCE --all-namespaces -o json | "
-            "kubectl replace -f -"
+            f"Rewrite every resource that matches {resource} in the same way: kubectl get RESOURCE --all-namespaces "
+            "-o json | kubectl replace -f -"
             for resource in resources
             if "*" in resource
         ),
         "Remove the old revisions from etcd: "
         "backstay ctl compaction $(backstay ctl endpoint status -w fields | awk '/\"Revision\"/ {print $3; exit}') && "
         "backstay ctl defrag --cluster",
-        f"Check that no plain value is left: {suggest(OWN, 'backstay kube audit live --encryption-config {}', PLACE)}",
-        "Delete older backups, or keep them where you keep secrets: they hold everything in plain text.",
+        f"Check that no plaintext values remain: {suggest(OWN, 'backstay kube audit live --encryption-config {}', PLACE)}",
+        "Delete older backups, or store them as securely as other secrets, because they contain all data in plain text.",
     ]

@@ -42,11 +42,12 @@ class KeyChecks:
         for key in self._bootstrap:
             yield BOOTSTRAP.at(
                 key,
-                "this key holds all certificates and private keys of the cluster, protected only by the server's token",
+                "this etcd key contains all of the cluster's certificates and private keys, protected only by the "
+                "server token",
             )
         for resource, tally in self._damaged.by_subject.items():
             yield DAMAGED.at(resource, f"{tally.count} cannot be decoded: {tally}")
         for resource, tally in self._names.by_subject.items():
-            yield OTHER_NAME.at(resource, f"{tally.count} with a name that differs from the name in the key: {tally}")
+            yield OTHER_NAME.at(resource, f"{tally.count} whose name differs from the name in the etcd key: {tally}")
         for start, tally in self._outside.by_subject.items():
             yield OUTSIDE.at(start, f"keys outside the API server's prefix: {tally.count} ({tally})")

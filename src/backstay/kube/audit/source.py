@@ -33,7 +33,7 @@ def audited(
                 progress.advance(read)
                 read = 0
         if with_past:
-            progress.begin("looking at older revisions", None)
+            progress.begin("checking older revisions", None)
             _add_past(objects, audit, progress)
     finally:
         progress.finish()
@@ -48,7 +48,7 @@ def refuse_lost_keys(objects: Objects, decryption: Decryption) -> None:
             lost.add(group.label, str(identity))
     if lost.by_subject:
         raise errors.EncryptionKeysLost(
-            "the new EncryptionConfiguration would lack the encryption keys of some stored objects",
+            "the new EncryptionConfiguration would not contain the encryption keys that some stored objects require",
             why="; ".join(f"{label}: {tally.count} ({tally})" for label, tally in lost.by_subject.items()),
         )
 

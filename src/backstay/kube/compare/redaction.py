@@ -1,6 +1,6 @@
 """Hides the values of Secrets in a change: the changed field is named, both values are redacted.
 
-data.password        <redacted: 6 bytes> -> <redacted: 6 bytes, another value>
+data.password        <redacted: 6 bytes> -> <redacted: 6 bytes, different value>
 """
 
 from dataclasses import replace
@@ -49,7 +49,7 @@ def hidden_field(field: FieldChange, values: SecretValues) -> FieldChange:
         return field
     before, after = _value(name, field.before), _value(name, field.after)
     if before == after:
-        after = f"{after[:-1]}, another value>" if isinstance(after, str) and after.endswith(">") else after
+        after = f"{after[:-1]}, different value>" if isinstance(after, str) and after.endswith(">") else after
     return FieldChange(field.path, before, after)
 
 

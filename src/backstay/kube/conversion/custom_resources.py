@@ -50,7 +50,7 @@ class CustomType:
             if self._needs_webhook:
                 return (
                     json,
-                    f"{api_version} is not served any more, and only the webhook of its definition can convert it",
+                    f"{api_version} is no longer served and can only be converted by the CRD's conversion webhook",
                 )
             version = self._preferred
             json = {**json, "apiVersion": f"{self._group}/{version}"}

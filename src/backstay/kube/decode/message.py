@@ -49,7 +49,7 @@ class MessageReader:
             raise FormatError(
                 "the protobuf message is nested too deeply"
                 if depth > MAX_DEPTH
-                else "the object has too many messages",
+                else "the object contains too many protobuf messages",
                 offset=start,
             )
         out = plan.template.copy()
@@ -92,7 +92,7 @@ class MessageReader:
                     continue
                 stop = position + size
                 if stop > end:
-                    raise FormatError(f"{plan.message}.{name} is longer than its message", offset=position)
+                    raise FormatError(f"{plan.message}.{name} extends past the end of its message", offset=position)
                 if kind <= _TEXT_IF_SET:
                     if size or kind == _TEXT:
                         try:
@@ -136,9 +136,9 @@ class MessageReader:
                     _list(out, name).extend(_packed(data, position, stop, how))
                 position = stop
         except IndexError as problem:
-            raise FormatError(f"{plan.message} is cut off", offset=end) from problem
+            raise FormatError(f"{plan.message} is truncated", offset=end) from problem
         if position > end:
-            raise FormatError(f"{plan.message} is longer than its announced size", offset=end)
+            raise FormatError(f"{plan.message} exceeds its declared size", offset=end)
         for name, struct_plan, is_inline in plan.structs:
             if is_inline:
                 for key, value in self.read(struct_plan, b"", 0, 0, depth + 1).items():
@@ -154,7 +154,7 @@ class MessageReader:
             raise FormatError("a protobuf field has an invalid number", offset=position)
         if number in plan.numbers:
             raise FormatError(f"field {number} of {plan.message} has the wrong wire type, {wire}", offset=position)
-        self.note(f"field {number} of {plan.message} is not known")
+        self.note(f"field {number} of {plan.message} is unknown")
         if wire == protowire.VARINT:
             return read_varint(data, position, end)[1]
         if wire == protowire.BYTES:
@@ -164,7 +164,7 @@ class MessageReader:
         else:
             raise FormatError(f"Kubernetes does not use the protobuf wire type {wire}", offset=position)
         if size > end - position:
-            raise FormatError("field is longer than its message", offset=position)
+            raise FormatError("field extends past the end of its message", offset=position)
         return position + size
 
     def _entry(
@@ -208,13 +208,13 @@ class MessageReader:
             return self._damaged_text(plan, name, data)
 
     def _damaged_text(self, plan: MessagePlan, name: str, data: bytes) -> str:
-        self.note(f"{plan.message}.{name} is not UTF-8")
+        self.note(f"{plan.message}.{name} is not valid UTF-8")
         return data.decode("utf-8", "replace")
 
     def _double(self, out: dict[str, Any], step: FieldStep, data: bytes, start: int, end: int) -> int:
         """Store the double at `start`; returns the position after it."""
         if start + 8 > end:
-            raise FormatError(f"{step.name} is cut off", offset=end)
+            raise FormatError(f"{step.name} is truncated", offset=end)
         number: float = _DOUBLE.unpack_from(data, start)[0]
         if number - number != 0:
             raise FormatError(f"{step.name} is infinite or NaN", offset=start)
@@ -260,10 +260,10 @@ def _field_spans(data: bytes, position: int, end: int) -> list[tuple[int, int, i
     while position < end:
         tag, position = read_varint(data, position, end)
         if tag & 7 != protowire.BYTES:
-            raise FormatError("an entry of a protobuf map has the wrong wire type", offset=position)
+            raise FormatError("a protobuf map entry has the wrong wire type", offset=position)
         size, position = read_varint(data, position, end)
         if size > end - position:
-            raise FormatError("an entry of a protobuf map is cut off", offset=position)
+            raise FormatError("a protobuf map entry is truncated", offset=position)
         found.append((tag >> 3, position, position + size))
         position += size
     return found

@@ -29,7 +29,7 @@ def decode(data: bytes) -> Any:
     except RecursionError as problem:
         raise FormatError("JSON is nested too deeply", offset=0) from problem
     except ValueError as problem:
-        raise FormatError("the JSON has an invalid number", offset=0, why=str(problem)) from problem
+        raise FormatError("the JSON contains an invalid number", offset=0, why=str(problem)) from problem
     if text.count("{") + text.count("[") > MAX_DEPTH and _is_too_deep(value):
         raise FormatError("JSON is nested too deeply", offset=0, why=f"more than {MAX_DEPTH} levels")
     # Valid UTF-8 can hold half of a surrogate pair only as an escape.

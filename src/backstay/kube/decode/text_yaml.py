@@ -24,7 +24,7 @@ def decode(data: bytes) -> Any:
 
         def compose_node(self, parent: Any, index: Any) -> Any:
             if self.check_event(yaml.AliasEvent):
-                raise yaml.YAMLError("backstay does not read YAML with aliases")
+                raise yaml.YAMLError("YAML aliases are not supported")
             return super().compose_node(parent, index)
 
     Loader.yaml_implicit_resolvers = {

@@ -58,7 +58,7 @@ class ValueDecoder:
             return _document(encoding, plain)
         if encoding is Encoding.TEXT:
             return Decoded(encoding, "", "", None, None, (), plain[:_TEXT_LIMIT].decode("utf-8", "replace"))
-        problem = Problem("no-object", "the value is empty" if not value else "the value has no known encoding")
+        problem = Problem("no-object", "the value is empty" if not value else "the value's encoding is not recognised")
         return Decoded(encoding, "", "", None, problem, (), "")
 
     def _remember(self, value: bytes, envelope: Envelope, plan: MessagePlan | None) -> None:
@@ -98,7 +98,7 @@ class ValueDecoder:
         if not isinstance(json, dict):  # a type that does not print as an object
             json, problem_found = (
                 self._generic(envelope),
-                Problem("unknown-type", f"{envelope.kind} is not a kind of object"),
+                Problem("unknown-type", f"{envelope.kind} is not an object kind"),
             )
         if problem_found is None:
             self._remember(value, envelope, plan)

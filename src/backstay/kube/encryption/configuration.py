@@ -95,25 +95,28 @@ class _Reader:
         return names
 
     def _resource(self, value: Any, where: str) -> str:
-        name = self._text(value, where, "the name of a resource")
+        name = self._text(value, where, "a resource name")
         if name != name.lower():
             self._refuse(
-                f"`{name}` is not a resource: the names are lowercase plurals", where, f"write `{name.lower()}`"
+                f"`{name}` is not a valid resource: resource names are lowercase and plural",
+                where,
+                f"write `{name.lower()}`",
             )
         resource, _, group = name.partition(".")
         if name == "*" or (group == "*" and resource != "*"):
             self._refuse(
-                f"`{name}` is ambiguous: `*.` means all of core, `*.GROUP` all of a group, `*.*` everything", where
+                f"`{name}` is ambiguous: use `*.` for the core group, `*.GROUP` for another group, or `*.*` for all resources",
+                where,
             )
         if group in _REFUSED_GROUPS or name in _NEVER_SERVED:
-            self._refuse(f"the API server stores no objects under the name `{name}`", where)
+            self._refuse(f"the API server does not store any objects under the name `{name}`", where)
         return name.removesuffix(".") if resource != "*" else name
 
     def _refuse_masked(self, name: str, earlier: dict[str, list[Provider]], where: str) -> None:
         for wide in (f"*.{name.partition('.')[2]}", "*.*"):
             if wide in earlier:
                 self._refuse(
-                    f"`{name}` has no effect, because `{wide}` is listed earlier and includes it",
+                    f"`{name}` has no effect because `{wide}` is listed earlier and includes it",
                     where,
                     f"list `{name}` before `{wide}`",
                 )
@@ -138,34 +141,36 @@ class _Reader:
 
     def _key(self, kind: str, value: Any, where: str) -> NamedKey:
         key = self._fields(value, where, ("name", "secret"))
-        name = self._text(key.get("name"), f"{where}.name", "the name of a key")
+        name = self._text(key.get("name"), f"{where}.name", "a key name")
         secret = self._text(key.get("secret"), f"{where}.secret", "a secret")
         try:
             # Go's decoder ignores line breaks, which `base64` and YAML blocks leave in.
             plain = base64.b64decode(secret.replace("\r", "").replace("\n", ""), validate=True)
         except binascii.Error, ValueError:
-            self._refuse(f"the secret of key `{name}` is not base64", f"{where}.secret", _about_base64(secret))
+            self._refuse(f"the secret of key `{name}` is not valid base64", f"{where}.secret", _about_base64(secret))
         if len(plain) not in KEY_SIZES[kind]:
             sizes = " or ".join(map(str, KEY_SIZES[kind]))
-            self._refuse(f"key `{name}` has {len(plain)} bytes, but {kind} needs {sizes}", f"{where}.secret")
+            self._refuse(f"key `{name}` is {len(plain)} bytes long, but {kind} requires {sizes}", f"{where}.secret")
         return NamedKey(name, plain)
 
     def _kms(self, value: Any, where: str) -> Provider:
         body = self._fields(value, where, ("apiVersion", "name", "cachesize", "endpoint", "timeout"))
         version = str(body.get("apiVersion") or "v1")
-        name = self._text(body.get("name"), f"{where}.name", "the name of a provider")
+        name = self._text(body.get("name"), f"{where}.name", "a provider name")
         endpoint = self._text(body.get("endpoint"), f"{where}.endpoint", "an endpoint")
         if version not in _KMS_VERSIONS:
             self._refuse("the KMS version must be v1 or v2", f"{where}.apiVersion")
         if version != "v1" and ":" in name:
-            self._refuse(f"`{name}` has a colon, which KMS v2 does not allow", f"{where}.name")
+            self._refuse(f"`{name}` contains a colon, which KMS v2 does not allow", f"{where}.name")
         if version != "v1" and name in self._plugins:
-            self._refuse(f"an earlier provider has the name `{name}` too", f"{where}.name")
+            self._refuse(f"the name `{name}` is already used by an earlier provider", f"{where}.name")
         self._plugins.add(name)
         if urlsplit(endpoint).scheme != "unix":
             self._refuse("the endpoint must be a Unix socket: unix:///run/kms.sock", f"{where}.endpoint")
         if (version == "v1") == (getattr(body.get("cachesize", ""), "text", "") == "0") and "cachesize" in body:
-            self._refuse("KMS v1 needs a cache size other than 0, and v2 has no cache", f"{where}.cachesize")
+            self._refuse(
+                "KMS v1 requires a non-zero cache size, and KMS v2 does not support a cache size", f"{where}.cachesize"
+            )
         timeout = self._timeout(body.get("timeout"), f"{where}.timeout")
         unwrap = self._connect(endpoint, version) if self._connect is not None else None
         return KmsProvider(version, name, unwrap, self._local, timeout_seconds=timeout, endpoint=endpoint)
@@ -187,7 +192,7 @@ class _Reader:
         for name in value:
             if name not in known:
                 meant = next((candidate for candidate in known if candidate.lower() == name.lower()), "")
-                step = f"write `{meant}`" if meant else f"write {' or '.join(known)}" if known else "write `{}`"
+                step = f"write `{meant}`" if meant else f"use {' or '.join(known)}" if known else "write `{}`"
                 self._refuse(f"`{name}` is not a known field", f"{where}.{name}".lstrip("."), step)
         return value
 
@@ -201,7 +206,7 @@ class _Reader:
             return value
         kind = getattr(value, "kind", "")
         if kind:
-            self._refuse(f"{what} must be a string, but this is a {kind} without quotes", where, "put it in quotes")
+            self._refuse(f"{what} must be a string, but this is an unquoted {kind}", where, "enclose it in quotes")
         self._refuse(f"{what} is missing or empty" if not value else f"{what} must be a string", where)
 
     def _refuse(self, why: str, where: str, next_step: str = "") -> NoReturn:
@@ -217,9 +222,9 @@ class _Reader:
 def _about_base64(secret: str) -> str:
     """The next step for a secret that is not base64. This text quotes no part of the secret."""
     if "${" in secret or "{{" in secret or secret.startswith("$"):
-        return "replace the variable by its value: the API server does not do that"
+        return "replace the variable with its value; the API server does not expand variables"
     if set(secret) & set(" \t\u00a0"):
-        return "remove the blanks"
+        return "remove the whitespace"
     if set(secret) & set("-_"):
-        return "encode it with `base64`: this is the URL-safe alphabet"
-    return "copy it whole: `head -c 32 /dev/urandom | base64` makes a new one"
+        return "encode it with `base64`; the current value uses the URL-safe alphabet"
+    return "copy the complete value, or generate a new one with `head -c 32 /dev/urandom | base64`"

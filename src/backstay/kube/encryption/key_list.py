@@ -20,7 +20,7 @@ class Key:
     secret: bytes = field(default=b"", repr=False)
 
     def __str__(self) -> str:
-        return f"the {self.provider} key `{self.name}`" if self.name else "the provider `identity`"
+        return f"the {self.provider} key `{self.name}`" if self.name else "the `identity` provider"
 
     def has_written(self, etcd_key: bytes, value: bytes) -> bool:
         """Whether `value` was stored with this key."""

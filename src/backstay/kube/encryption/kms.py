@@ -108,14 +108,14 @@ class KmsProvider:
         except FormatError as problem:
             return Problem("decryption-failed", f"the value is not a valid {self.names[0]}: {problem.what}")
         except ValueError:
-            return Problem("decryption-failed", f"the key of {self.names[0]} has an invalid size")
+            return Problem("decryption-failed", f"the encryption key of {self.names[0]} has an invalid size")
         except errors.BackstayError as problem:
             return Problem("plugin-failed" if self._unwrap else "key-missing", str(problem))
 
     def _open_v1(self, etcd_key: bytes, body: bytes) -> bytes | Problem:
         size = int.from_bytes(body[:2], "big")
         if len(body) < 2 + size:
-            raise FormatError("the wrapped key is cut off", offset=0)
+            raise FormatError("the wrapped key is truncated", offset=0)
         secret = self.unwrapped(Wrapped(body[2 : 2 + size]))
         payload = body[2 + size :]
         plain = open_gcm(secret, payload, etcd_key)
@@ -140,8 +140,8 @@ class KmsProvider:
             if self._unwrap is None:
                 named = f" {wrapped.key_id!r}" if wrapped.key_id else ""
                 raise errors.KmsKeyMissing(
-                    f"the value is encrypted with the key{named} of the KMS provider {self.name}, and backstay does "
-                    "not have that key"
+                    f"the value is encrypted with the key{named} of the KMS provider {self.name}, which is not "
+                    "available to backstay"
                 )
             secret = self._ask(self._unwrap, wrapped)
         if len(self._known) < _REMEMBERED:
@@ -161,7 +161,7 @@ class KmsProvider:
         return secret
 
     def _refused(self) -> Problem:
-        return Problem("decryption-failed", f"the key that {self.names[0]} unwrapped does not decrypt the value")
+        return Problem("decryption-failed", f"the key unwrapped by {self.names[0]} does not decrypt the value")
 
 
 class EncryptedObject(NamedTuple):
@@ -215,16 +215,16 @@ def read_local_keys(text: str, where: str) -> LocalKeys:
         document = plain(read_document(text).value)
     except Mistake as problem:
         raise errors.EncryptionConfigInvalid(
-            "the file of --kms-keys is not valid YAML",
+            "the --kms-keys file is not valid YAML",
             where=f"{where}:{problem.line}",
             why=problem.why,
             next_step=problem.next_step,
         ) from problem
     if not isinstance(document, dict):
         raise errors.EncryptionConfigInvalid(
-            "the file of --kms-keys must have the field `keys` or the field `unwrapped`",
+            "the --kms-keys file must contain a `keys` or `unwrapped` field",
             where=where,
-            next_step="write `keys:`, and below it a line for each key: KEY_ID: KEY_IN_BASE64",
+            next_step="add `keys:`, followed by one line for each key: KEY_ID: KEY_IN_BASE64",
         )
     wrapping = {str(name): _secret(value, where) for name, value in _mapping(document.get("keys"), where).items()}
     unwrapped = {
@@ -239,9 +239,9 @@ def _mapping(value: Any, where: str) -> dict[Any, Any]:
         return {}
     if not isinstance(value, dict):
         raise errors.EncryptionConfigInvalid(
-            "`keys` and `unwrapped` in the file of --kms-keys must be mappings",
+            "`keys` and `unwrapped` in the --kms-keys file must be mappings",
             where=where,
-            next_step="write `keys:`, and below it a line for each key: KEY_ID: KEY_IN_BASE64",
+            next_step="add `keys:`, followed by one line for each key: KEY_ID: KEY_IN_BASE64",
         )
     return value
 
@@ -251,7 +251,7 @@ def _secret(value: Any, where: str) -> bytes:
         return base64.b64decode(str(value).replace("\r", "").replace("\n", ""), validate=True)
     except (binascii.Error, ValueError) as problem:
         raise errors.EncryptionConfigInvalid(
-            "a key in the file of --kms-keys is not base64",
+            "a key in the --kms-keys file is not valid base64",
             where=where,
-            next_step="encode each key with the command `base64`",
+            next_step="encode each key with the `base64` command",
         ) from problem

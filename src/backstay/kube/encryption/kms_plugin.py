@@ -75,7 +75,7 @@ def _fields(response: bytes, endpoint: str) -> list[tuple[int, bytes]]:
         return [(number, value) for number, _, value in protowire.read_fields(response) if isinstance(value, bytes)]
     except FormatError as problem:
         raise errors.KmsPluginFailed(
-            "the answer of the key-management (KMS) plugin is malformed",
+            "the key management (KMS) plugin returned a malformed response",
             where=endpoint,
-            next_step="check that this socket belongs to a KMS plugin, and read the log of the plugin",
+            next_step="check that this socket belongs to a KMS plugin, and check the plugin's logs",
         ) from problem

@@ -80,7 +80,7 @@ class KeyProvider:
             plain = decrypt(key.secret, body[len(name) :], etcd_key)
             if plain is not None:
                 return plain
-            problem = Problem("decryption-failed", f"key {key.name!r} of {self.kind} does not decrypt the value")
+            problem = Problem("decryption-failed", f"the {self.kind} key {key.name!r} does not decrypt the value")
         return problem
 
 

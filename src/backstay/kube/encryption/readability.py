@@ -34,11 +34,11 @@ class Outcome(Enum):
     """The result of an API server's attempt to read a value. The values are for people."""
 
     READABLE = "it is readable"
-    UNKNOWN = "another program has the key"
+    UNKNOWN = "the key is held by another component"
     """A KMS plugin that the configuration names, `backstay serve`, or an API server of OpenShift."""
-    KEY_MISSING = "the configuration lacks that key"
-    KEY_WRONG = "the configuration has another key of that name"
-    IDENTITY_MISSING = "the configuration lacks the provider `identity`"
+    KEY_MISSING = "the configuration does not contain that key"
+    KEY_WRONG = "the configuration contains a different key with the same name"
+    IDENTITY_MISSING = "the configuration does not include the `identity` provider"
 
     @property
     def is_failure(self) -> bool:

@@ -63,7 +63,8 @@ class _Ciphers:
         (cipher, *_) = self.of(provider)
         if isinstance(cipher, ReadOnlyCipher):
             self._refuse(
-                f"the store cannot encrypt with {provider.names[0]}", "make aesgcm or KMS v2 the first provider"
+                f"the embedded server cannot encrypt with {provider.names[0]}",
+                "make aesgcm or KMS v2 the first provider",
             )
         return cipher
 
@@ -81,7 +82,7 @@ class _Ciphers:
     def _of_key(self, provider: KeyProvider, key: NamedKey) -> ValueCipher:
         label = provider.prefix + key.name.encode() + b":"
         if self._secrets.setdefault(label, key.secret) != key.secret:
-            self._refuse(f"two keys of {provider.kind} have the name {key.name}", "give each key a name of its own")
+            self._refuse(f"two {provider.kind} keys are named {key.name}", "give each key a unique name")
         if label not in self.all:
             is_sealing = provider.kind == _SEALS
             one = KeyProvider(provider.kind, (key,))
@@ -90,7 +91,7 @@ class _Ciphers:
 
     def _refuse(self, why: str, next_step: str) -> NoReturn:
         raise errors.EncryptionConfigInvalid(
-            "the encryption configuration cannot be used for the data of `backstay serve`",
+            "the encryption configuration cannot be used with `backstay serve`",
             where=self._where,
             why=why,
             next_step=next_step,

@@ -66,9 +66,11 @@ def _first_document(text: str) -> Document:
         node = next(iter(yaml.compose_all(text, _Loader)), None)
     except yaml.MarkedYAMLError as problem:
         mark = problem.problem_mark or problem.context_mark
-        _refuse(text, problem.problem or "it is not YAML", mark.line + 1 if mark is not None else 1)
+        _refuse(text, problem.problem or "it is not valid YAML", mark.line + 1 if mark is not None else 1)
     except yaml.reader.ReaderError as problem:
-        _refuse(text, f"it has a control character, {problem.character!r}", text.count("\n", 0, problem.position) + 1)
+        _refuse(
+            text, f"it contains the control character {problem.character!r}", text.count("\n", 0, problem.position) + 1
+        )
     except ValueError as problem:
         raise Mistake(str(problem), 1) from None
     if node is None or (isinstance(node, yaml.ScalarNode) and not node.value):
@@ -97,7 +99,7 @@ def write_document(value: Any) -> str:
 def _refuse(text: str, why: str, line: int) -> NoReturn:
     number, what, next_step = odd_line(text, line)
     if what:
-        raise Mistake(f"{why}: the line has {what}", number, next_step) from None
+        raise Mistake(f"{why}: the line contains {what}", number, next_step) from None
     raise Mistake(why, line) from None
 
 
@@ -162,10 +164,10 @@ class _Reading:
                     merged |= {name: value for name, value in element.items() if name not in merged}
                 continue
             if not isinstance(key, yaml.ScalarNode):
-                raise Mistake("the name of a field must not be a list or a map", key.start_mark.line + 1)
+                raise Mistake("a field name must not be a list or a map", key.start_mark.line + 1)
             name = str(key.value)
             if name in made:
-                raise Mistake(f"`{name}` is given twice", key.start_mark.line + 1, "remove one of the two")
+                raise Mistake(f"`{name}` is specified twice", key.start_mark.line + 1, "remove the duplicate")
             own = _below(path, f".{name}" if path else name)
             self._lines.setdefault(own, key.start_mark.line + 1)
             made[name] = self.value(content, own)

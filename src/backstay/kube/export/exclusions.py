@@ -47,20 +47,23 @@ _SERVERS_OWN = frozenset(
 class Left(Enum):
     """Why an object is left out."""
 
-    NOT_READ = "it could not be decoded (an encrypted one needs --encryption-config)"
-    UNKNOWN = "this release of backstay does not know its type"
-    MADE = "nodes, controllers or the API server create it again"
-    OWNED = "its owner creates it again"
-    OF_POD = "it belongs to a Pod, and the next Pod gets its own"
+    NOT_READ = "it could not be decoded (encrypted objects require --encryption-config)"
+    UNKNOWN = "this version of backstay does not recognise its type"
+    MADE = "it is recreated by a node, a controller or the API server"
+    OWNED = "it is recreated by its owner"
+    OF_POD = "it belongs to a pod, and the replacement pod gets a new one"
     ENDING = "it was being deleted"
-    OVER = "it has finished, and would run again"
-    TOKEN = "it is a token that the API server creates again"
-    DATA = "its volume is provisioned again together with its claim"
-    REMOVED = "the target release of Kubernetes no longer has its type, and no other version has all its fields"
-    SECRET = "it is a Secret (--show-secrets exports it)"
-    EXCLUDED = "--exclude names it"
+    OVER = "it has already finished and would run again"
+    TOKEN = "it is a token that the API server recreates"
+    DATA = "its volume is reprovisioned together with its PVC"
+    REMOVED = (
+        "the target Kubernetes release no longer serves its type, and no other API version supports all of its fields"
+    )
+    SECRET = "it is a Secret (use --show-secrets to export it)"
+    EXCLUDED = "it is excluded by --exclude"
     SNAPSHOT = (
-        "it would not stand for its old snapshot on the storage (`backstay kube restore` binds it, if that is retained)"
+        "it would not be bound to the original storage snapshot (`backstay kube restore` binds it if that snapshot "
+        "was retained)"
     )
 
     def __str__(self) -> str:

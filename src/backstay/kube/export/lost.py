@@ -42,8 +42,8 @@ _BY_ITSELF = frozenset({Left.MADE, Left.OWNED, Left.OF_POD, Left.TOKEN, Left.OVE
 class Fate(Enum):
     """What happened to the data of a volume, as far as the objects show."""
 
-    DELETED = "the reclaim policy tells the storage to delete the data"
-    GONE = "the object is gone; the policy keeps the data on the storage"
+    DELETED = "the reclaim policy deletes the data"
+    GONE = "the object was deleted, but the reclaim policy retains the data"
     THERE = "the volume still exists"
 
     def __str__(self) -> str:

@@ -15,15 +15,15 @@ from backstay.kube.values import Identity, JsonObject
 class Remark(Enum):
     """A remark, shown once for all objects that it applies to."""
 
-    PORTS = "Services that keep their node ports, so that `kubectl apply` fails if a port is taken"
+    PORTS = "Services that keep their node ports, so `kubectl apply` will fail if a port is already allocated"
     NEW_VOLUME = (
-        "claims that do not name their old volume, because it is not exported or has another class; they get an empty one, "
-        "unless the target has a free volume that fits"
+        "PVCs that do not refer to their original volume because it is not exported or has a different storage "
+        "class; they will get an empty volume unless the target cluster has a matching available one"
     )
-    WAITS = "PersistentVolumes that still name a deleted claim, so that the new claim waits"
+    WAITS = "PersistentVolumes that still refer to a deleted PVC, so the new PVC will remain pending"
     EFFECTS = (
-        "webhooks that get `sideEffects: NoneOnDryRun`, because API servers refuse the old value "
-        "(check that these webhooks change nothing in a dry run)"
+        "webhooks that are set to `sideEffects: NoneOnDryRun` because API servers reject the original value (check "
+        "that these webhooks have no side effects during a dry run)"
     )
 
     def __str__(self) -> str:

@@ -94,7 +94,7 @@ class Accident:
         main = min(namespaces or self.versions.values(), key=lambda loss: loss.revision)
         identity, others = main.object.identity, len(self._keys) - 1
         name = "/".join(filter(None, (identity.namespace, identity.name)))
-        more = f" with {counted(others, 'more object')}" if others else ""
+        more = f" along with {counted(others, 'other object')}" if others else ""
         return f"{identity.kind.lower() or identity.resource} {name} was {main.change.value}{more}"
 
     @property

@@ -171,7 +171,7 @@ def _details(before: KubernetesObject | None, after: KubernetesObject) -> Iterat
     said = said or list(_fields(before, after))
     seen = _number(mapping(json, "status").get("observedGeneration"))
     if not said and seen != _number(mapping(old, "status").get("observedGeneration")):
-        said = [f"generation {_short(seen)} processed by its controller"]
+        said = [f"generation {_short(seen)} observed by its controller"]
     yield from said
 
 

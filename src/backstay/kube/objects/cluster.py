@@ -180,7 +180,9 @@ class Objects(Closing):
             near = difflib.get_close_matches(text.lower(), known, 1)
             step = f"did you mean {near[0]}?" if near else ""
             there = inventory(self.source.keys(Selection(), self.settings.at), self.layout).text()
-            raise errors.ResourceUnknown(f"the source has no resource type {text!r}", why=there, next_step=step)
+            raise errors.ResourceUnknown(
+                f"the resource type {text!r} does not exist in the source", why=there, next_step=step
+            )
         return found
 
     def _formerly_defined(self) -> tuple[Resource, ...]:

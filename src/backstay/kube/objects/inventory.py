@@ -36,18 +36,18 @@ class Inventory:
     def text(self, resources: Collection[str] = (), namespace: str | None = None) -> str:
         """Describe what the source holds instead of `resources` in `namespace`. Empty for an empty source."""
         if not self.objects:
-            return f"the keys of the source begin with {_named(self.others)}" if self.others else ""
+            return f"the keys in the source begin with {_named(self.others)}" if self.others else ""
         if namespace is not None and (namespaces := self._by_namespace(resources)):
             if resources:
                 return f"{' and '.join(resources)} are in {_named(namespaces)}"
             near = difflib.get_close_matches(namespace, namespaces, 1)
-            return f"the source has objects in the namespaces {_named(namespaces)}" + (
+            return f"the source contains objects in the namespaces {_named(namespaces)}" + (
                 f"; did you mean {near[0]}?" if near else ""
             )
         kinds: Counter[str] = Counter()
         for (resource, _), count in self.objects.items():
             kinds[resource] += count
-        return f"the source has {_named(kinds)}"
+        return f"the source contains {_named(kinds)}"
 
     def _by_namespace(self, resources: Collection[str]) -> Counter[str]:
         found: Counter[str] = Counter()

@@ -138,7 +138,7 @@ class Evidence:
             since, inner = known.get(number, (None, ""))
             if wire == protowire.BYTES:
                 if value > end - position:
-                    raise FormatError("field is longer than its message", offset=position)
+                    raise FormatError("field extends past the end of its message", offset=position)
                 if inner:
                     self._message(inner, data, position, position + value, depth + 1)
                 position += value

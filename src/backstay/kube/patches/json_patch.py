@@ -24,17 +24,18 @@ def check_operations(operations: Sequence[Any]) -> None:
     for number, operation in enumerate(operations, 1):
         name = operation.get("op") if isinstance(operation, dict) else None
         if not isinstance(name, str) or name not in _OPERANDS:
-            raise ValueError(f"operation {number} needs `op` with one of {', '.join(_OPERANDS)}")
+            raise ValueError(f"operation {number} requires `op` to be one of {', '.join(_OPERANDS)}")
         for member in ("path", _OPERANDS[name]):
             if member not in operation:
-                raise ValueError(f"operation {number} has no `{member}`")
+                raise ValueError(f"operation {number} is missing `{member}`")
             pointer = operation[member]
             if member != "value" and not (isinstance(pointer, str) and _POINTER.fullmatch(pointer)):
                 raise ValueError(
-                    f"`{member}` of operation {number} must look like /spec/replicas; in a name, write ~1 for / and ~0 for ~"
+                    f"`{member}` of operation {number} must be a path such as /spec/replicas; within a name, escape / "
+                    "as ~1 and ~ as ~0"
                 )
             if member != "value" and pointer.count("/") > MAX_DEPTH:
-                raise ValueError(f"`{member}` of operation {number} has more than {MAX_DEPTH} levels")
+                raise ValueError(f"`{member}` of operation {number} is more than {MAX_DEPTH} levels deep")
 
 
 def growth_budget() -> SizeBudget:
@@ -65,7 +66,7 @@ def apply_operations(
             budget.spend(operation["value"], path.count("/"))
         if name == "test":
             if compare_objects({"value": _get(patched, path)}, {"value": operation["value"]}):
-                raise ValueError(f"the test of {path} failed")
+                raise ValueError(f"the test operation on {path} failed")
         elif name == "remove":
             _remove(patched, path)
         elif name == "replace" and not isinstance(_parent(patched, path)[0], dict):
@@ -118,7 +119,7 @@ def _existing(document: JsonObject, pointer: str) -> tuple[Any, str | int]:
         return holder, name
     if isinstance(holder, list) and (index := _index(name, len(holder))) is not None:
         return holder, index
-    raise ValueError(f"it has no {pointer}")
+    raise ValueError(f"{pointer} does not exist")
 
 
 def _index(name: str, places: int) -> int | None:

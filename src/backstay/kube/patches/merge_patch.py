@@ -77,7 +77,9 @@ def _merge_list(path: tuple[str, ...], value: Any, patch: list[Any], *, is_strat
     if is_merged and (key := _merge_key(name, old or changes)):
         return _merge_by_key(path, key, old, changes)
     if any(map(_directive, changes)):
-        raise ValueError(f"the list `{name}` can only be replaced as a whole; use a JSON patch for one element")
+        raise ValueError(
+            f"the list `{name}` can only be replaced as a whole; use a JSON patch to change a single element"
+        )
     return copy.deepcopy(changes)
 
 
@@ -85,7 +87,7 @@ def _merge_by_key(path: tuple[str, ...], key: str, old: list[Any], changes: list
     name, first, rest = path[-1], list[Any](), list(old)
     for change in changes:
         if not isinstance(change, dict) or key not in change:
-            raise ValueError(f"every element of `{name}` in the patch needs `{key}`")
+            raise ValueError(f"every element of `{name}` in the patch must specify `{key}`")
         index = next((index for index, element in enumerate(rest) if _is_meant(name, element, change, key)), None)
         element = {} if index is None else rest.pop(index)
         if is_deletion(change):

@@ -72,17 +72,21 @@ class Patch:
 
 def read_patches(file: Path) -> Iterator[Patch]:
     """The patches in a file. Raises `PatchInvalid`."""
-    budget = SizeBudget(LARGEST_EXPANSION, "the patches, with their aliases and files,")
+    budget = SizeBudget(LARGEST_EXPANSION, "the patches, including their aliases and files,")
     document, *later = islice(_read(file), 2)
     if later:
-        raise _invalid(f"{file}:{later[0].line('')}", "it has a second document", "put all patches into one list")
+        raise _invalid(
+            f"{file}:{later[0].line('')}", "it contains more than one YAML document", "put all patches in a single list"
+        )
     entries, path = document.value, ""
     if isinstance(entries, dict) and "patches" in entries:
         if unknown := [name for name in entries if name not in _OF_KUSTOMIZATION]:
-            raise _invalid(f"{file}:{document.line(unknown[0])}", f"`{unknown[0]}` is not supported, only `patches`")
+            raise _invalid(
+                f"{file}:{document.line(unknown[0])}", f"`{unknown[0]}` is not supported; only `patches` is allowed"
+            )
         entries, path = entries["patches"], "patches"
     if not isinstance(entries, list) or not entries:
-        raise _invalid(str(file), "it must have a list of patches, each with `target` and `patch`")
+        raise _invalid(str(file), "it must contain a list of patches, each with `target` and `patch`")
     for index, entry in enumerate(entries):
         place = f"{file}:{document.line(f'{path}[{index}]')}" if document.lines else f"{file}, patch {index + 1}"
         try:
@@ -93,13 +97,13 @@ def read_patches(file: Path) -> Iterator[Patch]:
 
 def _patches(entry: Any, directory: Path, place: str, budget: SizeBudget) -> Iterator[Patch]:
     if isinstance(entry, dict) and "op" in entry:
-        raise ValueError("an operation of a JSON patch belongs below `patch`, beside a `target`")
+        raise ValueError("JSON patch operations must be nested under `patch`, next to a `target`")
     _require_fields(entry, "a patch", ("target", "patch", "path", "options"))
     _require_fields(entry.get("options", {}), "`options`", _OPTIONS)
     budget.spend(entry)
     for content in _contents(entry, directory, budget):
         if not isinstance(content, list | dict) or not content:
-            raise ValueError("the patch must be a list of operations, or the fields to merge")
+            raise ValueError("the patch must be a list of operations or a map of fields to merge")
         typed = _typed(content, is_yaml_1_1=isinstance(content, list))
         json.dumps(typed, allow_nan=False)  # JSON has no `.inf` and no `.nan`
         yield _json_patch(entry, typed, place) if isinstance(typed, list) else _merge_patch(entry, typed, place)
@@ -108,14 +112,14 @@ def _patches(entry: Any, directory: Path, place: str, budget: SizeBudget) -> Ite
 def _json_patch(entry: JsonObject, operations: list[Any], place: str) -> Patch:
     check_operations(operations)
     if "target" not in entry:
-        raise ValueError("a JSON patch needs a `target`")
+        raise ValueError("a JSON patch requires a `target`")
     return Patch(target=_target(entry["target"]), content=operations, place=place)
 
 
 def _merge_patch(entry: JsonObject, content: JsonObject, place: str) -> Patch:
     check_directives(content)
     if is_deletion(content):
-        raise ValueError("a patch cannot delete an object; leave it out with --exclude")
+        raise ValueError("a patch cannot delete an object; use --exclude to skip it")
     target = _target(entry["target"]) if "target" in entry else _named_by(content)
     # A name or a kind that may change stays in the patch. If it differs, the patch is refused: no object can be renamed.
     allowed = [_OPTIONS[name] for name, value in _typed(entry.get("options", {}), is_yaml_1_1=True).items() if value]
@@ -128,10 +132,10 @@ def _merge_patch(entry: JsonObject, content: JsonObject, place: str) -> Patch:
 def _contents(entry: JsonObject, directory: Path, budget: SizeBudget) -> Iterator[Any]:
     """Yield one value for each document of the patch."""
     if ("patch" in entry) == ("path" in entry):
-        raise ValueError("a patch needs either `patch` or `path`")
+        raise ValueError("a patch requires either `patch` or `path`")
     if "path" in entry:
         if not text(entry, "path"):
-            raise ValueError("`path` must be the name of a file")
+            raise ValueError("`path` must be a file name")
         documents = _read(directory / entry["path"], budget)
     elif isinstance(entry["patch"], str):
         documents = _parse(entry["patch"])
@@ -170,16 +174,18 @@ def _target(given: Any) -> Target:
     patterns, selectors = {}, {}
     for name, value in given.items():
         if not isinstance(value, str):
-            raise ValueError(f"`{name}` of the target must be a string")
+            raise ValueError(f"the target's `{name}` must be a string")
         try:
             if name in _SELECTORS:
                 selectors[_SELECTORS[name]] = read_label_selector(value)
             elif value:
                 patterns[name] = re.compile(re.sub(r"\[:([a-z]+):\]", lambda found: _POSIX_CLASSES[found[1]], value))
         except errors.FormatError as problem:
-            raise ValueError(f"`{name}` of the target: {problem.why or problem.what}") from problem
+            raise ValueError(f"the target's `{name}`: {problem.why or problem.what}") from problem
         except (re.error, KeyError, RecursionError, OverflowError) as problem:
-            raise ValueError(f"`{name}` of the target is not a regular expression (.* matches any text)") from problem
+            raise ValueError(
+                f"the target's `{name}` is not a valid regular expression (use .* to match any text)"
+            ) from problem
     return Target(patterns=patterns, selectors=selectors)
 
 
@@ -187,7 +193,7 @@ def _named_by(content: JsonObject) -> Target:
     names = {part: text(content, "metadata", part) for part in ("name", "namespace")}
     names |= {"kind": text(content, "kind"), "group": group_of(text(content, "apiVersion"))}
     if not (names["kind"] and names["name"]):
-        raise ValueError("a merge patch needs a `target`, or its own `kind` and `metadata.name`")
+        raise ValueError("a merge patch requires a `target`, or must itself specify `kind` and `metadata.name`")
     patterns = {part: re.escape(name) for part, name in names.items()}
     if text(content, "apiVersion") and not names["group"]:
         patterns["group"] = "^$"  # the core group: Knative has a kind Service too
@@ -196,9 +202,9 @@ def _named_by(content: JsonObject) -> Target:
 
 def _require_fields(given: Any, subject: str, known: Collection[str]) -> None:
     if not isinstance(given, dict):
-        raise ValueError(f"{subject} must be a map; its fields are {', '.join(known)}")
+        raise ValueError(f"{subject} must be a map; valid fields are {', '.join(known)}")
     if unknown := [name for name in given if name not in known]:
-        raise ValueError(f"{subject} has no field `{unknown[0]}`; its fields are {', '.join(known)}")
+        raise ValueError(f"{subject} contains the unknown field `{unknown[0]}`; valid fields are {', '.join(known)}")
 
 
 def _without(fields: JsonObject, names: Collection[str]) -> JsonObject:
@@ -214,7 +220,7 @@ def _read(file: Path, budget: SizeBudget | None = None) -> Iterator[Document]:
     except OSError as problem:
         is_inline = str(file).lstrip().startswith(("{", "["))
         step = (
-            "--patch takes a file, not the patch itself: save the patch, and specify its file"
+            "--patch expects a file, not an inline patch; save the patch to a file and specify its path"
             if is_inline
             else "check the path"
         )
@@ -223,7 +229,7 @@ def _read(file: Path, budget: SizeBudget | None = None) -> Iterator[Document]:
         ) from problem
     except UnicodeDecodeError as problem:
         place = f"{file}:{undecodable_line(problem)}"
-        raise _invalid(place, "it is not UTF-8", SAVE_AS_UTF_8) from problem
+        raise _invalid(place, "it is not valid UTF-8", SAVE_AS_UTF_8) from problem
     except Mistake as mistake:
         raise _invalid(f"{file}:{mistake.line}", mistake.why, mistake.next_step) from mistake
 

@@ -53,10 +53,10 @@ class Patcher:
         for patch in self._patches:
             if not self._fitting[patch]:
                 raise errors.PatchInvalid(
-                    "a patch fits none of the selected objects",
+                    "a patch does not match any of the selected objects",
                     where=patch.place,
-                    next_step="correct its target, or remove it. A kind is written as in the object, such as Deployment. "
-                    "Objects that are left out, or that controllers create, are not patched",
+                    next_step="correct its target or remove the patch. Specify the kind as it appears in the object, "
+                    "such as Deployment. Objects that are skipped or created by controllers are not patched",
                 )
 
     def warnings(self) -> Iterator[str]:
@@ -64,8 +64,9 @@ class Patcher:
         for patch, fitting in self._fitting.items():
             if not patch.has_target and len(fitting) > 1:
                 yield (
-                    f"the patch at {patch.place} has no target, and fits {len(fitting)} objects: "
-                    f"{', '.join(map(str, fitting))}. To change only one, give it `apiVersion` and `metadata.namespace`"
+                    f"the patch at {patch.place} has no target and matches {len(fitting)} objects: "
+                    f"{', '.join(map(str, fitting))}. To patch only one of them, add `apiVersion` and "
+                    "`metadata.namespace`"
                 )
 
     def _targeting(self, identity: Identity, obj: JsonObject) -> list[Patch]:
@@ -89,7 +90,7 @@ class Patcher:
                     f"a patch cannot be applied to {identity}",
                     where=patch.place,
                     why=str(problem),
-                    next_step="correct the patch, or narrow its target",
+                    next_step="correct the patch or narrow its target",
                 ) from problem
         if identity.group_resource == "persistentvolumeclaims" and self._has_left_its_class(obj, patched):
             del patched["spec"]["volumeName"]  # Kubernetes would never bind it

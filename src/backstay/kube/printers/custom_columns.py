@@ -23,7 +23,9 @@ def read_custom_columns(line: str) -> tuple[CustomColumn, ...]:
     for element in line.split(","):
         title, colon, path = element.partition(":")
         if not colon or not title or not path:
-            raise FormatError(f"{element!r} is not a column", offset=0, why="a column is written HEADING:PATH")
+            raise FormatError(
+                f"{element!r} is not a valid column specification", offset=0, why="the expected format is HEADING:PATH"
+            )
         columns.append(CustomColumn(title, read_template(relaxed(path))))
     return tuple(columns)
 

@@ -58,7 +58,9 @@ def read_field_selector(line: str) -> FieldSelector:
         found = _TERM.match(line, position)
         if found is None or line[found.end() : found.end() + 1] not in ("", ","):
             raise FormatError(
-                f"{line!r} is not a field selector", offset=position, why="a term is PATH=VALUE or PATH!=VALUE"
+                f"{line!r} is not a valid field selector",
+                offset=position,
+                why="each term must be PATH=VALUE or PATH!=VALUE",
             )
         value = re.sub(r"\\(.)", r"\1", found[3])
         terms.append(FieldTerm(found[1], value, found[2] != "!="))

@@ -79,7 +79,7 @@ def read_label_selector(line: str) -> LabelSelector:
         if position == len(tokens):
             break
         if tokens[position] != "," or position + 1 == len(tokens):
-            raise _problem(line, f"{tokens[position]!r} is not expected there")
+            raise _problem(line, f"unexpected token {tokens[position]!r}")
         position += 1
     return LabelSelector(tuple(requirements))
 
@@ -89,7 +89,7 @@ def _tokens(line: str) -> Iterator[str]:
     while position < end:
         found = _TOKEN.match(line, position)
         if found is None:
-            raise _problem(line, f"cannot be read from character {position + 1} on")
+            raise _problem(line, f"cannot be parsed at character {position + 1}")
         yield found[1]
         position = found.end()
 
@@ -112,7 +112,7 @@ def _read_requirement(line: str, tokens: list[str], position: int) -> tuple[Requ
     position += is_negated
     name = tokens[position] if position < len(tokens) else ""
     if not name or name in _SPECIAL:
-        raise _problem(line, "the name of a label is missing")
+        raise _problem(line, "a label name is missing")
     position += 1
     if is_negated:
         return Requirement(name, "DoesNotExist"), position
@@ -128,7 +128,7 @@ def _read_requirement(line: str, tokens: list[str], position: int) -> tuple[Requ
         return Requirement(name, meaning, values), position
     value = tokens[position] if position < len(tokens) and tokens[position] not in _SPECIAL else ""
     if operator in "<>" and not re.fullmatch(r"[-+]?\d+", value):
-        raise _problem(line, f"{operator!r} needs a whole number")
+        raise _problem(line, f"{operator!r} requires an integer")
     return Requirement(name, meaning, (value,)), position + bool(value)
 
 
@@ -143,7 +143,7 @@ def _read_set(line: str, tokens: list[str], position: int) -> tuple[tuple[str, .
                 values.append("")
             expects_value = True
         elif token in _SPECIAL or not expects_value:
-            raise _problem(line, f"{token!r} is not expected in a set")
+            raise _problem(line, f"unexpected token {token!r} in a set")
         else:
             values.append(token)
             expects_value = False
@@ -153,7 +153,7 @@ def _read_set(line: str, tokens: list[str], position: int) -> tuple[tuple[str, .
 
 
 def _problem(line: str, why: str) -> FormatError:
-    return FormatError(f"{line!r} is not a label selector", offset=0, why=why)
+    return FormatError(f"{line!r} is not a valid label selector", offset=0, why=why)
 
 
 def selector_text(selector: Any) -> str:

@@ -26,19 +26,19 @@ _ACCESS, _RULES, _SELF = REVIEWS = (
 """The only types that a client may create. Such an object is a question, and is never stored."""
 
 READ_ONLY = (
-    "this is a backup, and it is read-only, also for the dry runs of `kubectl diff`. To put objects back into a cluster, "
-    "leave this shell, and use `backstay kube restore`"
+    "this is a read-only backup, so it does not accept writes or the dry runs that `kubectl diff` sends. To restore "
+    "objects to a cluster, exit this shell and run `backstay kube restore`"
 )
-NO_IMPERSONATION = "this is a backup, and it does not evaluate roles, so it cannot answer for another user (--as)"
-NO_SCHEMAS = "this is a backup, and it has no schemas: they are in the API server, not in etcd"
+NO_IMPERSONATION = "this is a backup and does not evaluate RBAC roles, so impersonation (--as) is not supported"
+NO_SCHEMAS = "schemas are not available from a backup because they are provided by the API server, not stored in etcd"
 SECRETS_HIDDEN = (
-    "the values of Secrets are hidden, so Secrets can only be listed as a table. To read them, as helm does for its "
+    "Secret values are hidden, so Secrets can only be listed as a table. To read them, as helm does for its "
     "releases, start `backstay kube shell` with --show-secrets"
 )
-NOT_MISSING = "Secrets are hidden without --show-secrets, so they may look missing"
+NOT_MISSING = "Secrets are hidden without --show-secrets, so they may appear to be missing"
 """`kubectl describe` passes over a refusal, and calls the Secret "not found". It does print a warning."""
-_NO_LOGS = "this is a backup, and it has no logs: they are on the nodes, not in etcd"
-_NOTHING_RUNS = "this is a backup: it has the objects, but no running container or node to connect to"
+_NO_LOGS = "logs are not available from a backup because they are stored on the nodes, not in etcd"
+_NOTHING_RUNS = "this is a backup, so there is no running container or node to connect to"
 _CONNECTING = ("exec", "attach", "portforward", "proxy")
 
 _SPEC, _RESOURCE_ATTRIBUTES, _NON_RESOURCE_ATTRIBUTES = 2, 1, 2

@@ -75,7 +75,7 @@ class Pages:
         """Fail a list whose key is missing or wrong, as an API server does. Most clients would show it as empty."""
         code = found.problem.code if found.problem is not None else ""
         if code in _WITHOUT_KEY or (code == "decryption-failed" and not self._is_only_damaged(served)):
-            way = "start `backstay kube shell` with the --encryption-config that the cluster had at that time"
+            way = "start `backstay kube shell` with the --encryption-config that the cluster used at that time"
             raise Failure(HTTPStatus.INTERNAL_SERVER_ERROR, f"{_warning(found)}; {way}")
 
     def _is_only_damaged(self, served: ServedType) -> bool:
@@ -98,7 +98,7 @@ def _warnings(objects: list[KubernetesObject]) -> list[str]:
     faulty = [found for found in objects if found.json is None or found.problem is not None]
     named = [_warning(found) for found in faulty[:_MOST_NAMED]]
     if len(faulty) > _MOST_NAMED:
-        named.append(f"{len(faulty) - _MOST_NAMED} more objects cannot be read in full, up to {faulty[-1].identity}")
+        named.append(f"{len(faulty) - _MOST_NAMED} more objects cannot be fully read, up to {faulty[-1].identity}")
     return named
 
 

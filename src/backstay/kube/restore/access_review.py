@@ -40,9 +40,9 @@ def require_rights(api: ApiServer, plan: Plan) -> None:
         named = ", ".join(map(str, missing[:_MOST_NAMED]))
         more = f" and {len(missing) - _MOST_NAMED} more" if len(missing) > _MOST_NAMED else ""
         raise errors.ApiForbidden(
-            "you lack rights that this restore needs, so nothing was written",
+            "you do not have the permissions that this restore requires, so no changes were made",
             where=f"context {api.access.context}",
-            why=f"you may not {named}{more}",
+            why=f"you are not allowed to {named}{more}",
         )
 
 

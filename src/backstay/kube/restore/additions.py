@@ -31,7 +31,7 @@ _TRIES = 5
 _DEFINITION = "CustomResourceDefinition"
 STORAGE = ("PersistentVolumeClaim", "PersistentVolume", "VolumeSnapshot", "VolumeSnapshotContent")
 HOLD_DATA = (*STORAGE, *CONTAINERS)
-_ONLY_IF_NAMED = "so --prune deletes it only if you name it as TYPE/NAME"
+_ONLY_IF_NAMED = "so --prune deletes it only if you specify it as TYPE/NAME"
 _API_SERVERS = ("kube-apiserver", "k3s", "kubelite")
 """The field managers that create the built-in roles."""
 
@@ -77,11 +77,11 @@ def why_incomplete(objects: Objects) -> str:
     """Why an object that the source lacks may have existed all the same; empty if nothing suggests that."""
     source = objects.source
     if damage := [finding for finding in source.findings if finding.severity is Severity.ERROR]:
-        return f"it is damaged ({damage[0].code}), so objects may be missing"
+        return f"it is corrupt ({damage[0].code}), so objects may be missing"
     if is_excerpt(objects) or look_up(objects, FIRST_NAMESPACE) is None:
-        return "it has only some objects"
+        return "it contains only a subset of the objects"
     if source.salvaged_at is not None and objects.revision <= source.salvaged_at:
-        return "it was salvaged from a damaged file, so objects may be missing"
+        return "it was salvaged from a corrupt file, so objects may be missing"
     return ""
 
 
@@ -110,8 +110,8 @@ class Additions:
         self._older = next(filter(self._is_older, plan.added), None)
         if self._older is not None:
             plan.warnings.append(
-                f"the backup lacks {self._older.reference}, which is older than the backup: "
-                "the backup is incomplete, or etcd was restored since"
+                f"{self._older.reference} is older than the backup but is missing from it: either the backup is "
+                "incomplete or etcd has since been restored"
             )
         if prunes and plan.added:
             is_local = all(addition.identity.namespace for addition in plan.added)
@@ -248,27 +248,27 @@ class Additions:
 
     def _why_kept(self, addition: Addition, plan: Plan) -> str:
         if "persistentvolumeclaims" in plan.unknown_dependents:
-            return "claims cannot be listed, so backstay cannot tell whether one would be deleted with it"
+            return "PVCs cannot be listed, so backstay cannot determine whether a PVC would be deleted with it"
         at_risk = self._cascade.at_risk(addition)
         namespace = self._wanted.namespace
         for obj in at_risk if namespace is not None else ():
             if obj.identity.namespace not in ("", namespace):
-                return f"{obj.reference} would be deleted with it, and is not in the namespace {namespace}"
+                return f"deleting it would also delete {obj.reference}, which is outside the namespace {namespace}"
         for obj in at_risk:
             if self._wanted.excluded.has(obj.identity):
-                return f"{obj.reference} would be deleted with it, and is excluded"
+                return f"deleting it would also delete {obj.reference}, which is excluded"
         if _name(addition.identity) in self._named:
             return ""
         if self._older is not None:
             return f"the backup may be incomplete, {_ONLY_IF_NAMED}"
         if addition.identity.kind in HOLD_DATA:
-            return f"it may hold data, {_ONLY_IF_NAMED}"
+            return f"it may contain data, {_ONLY_IF_NAMED}"
         for obj in (addition, *at_risk):
             if obj.reference in self._users:
                 return f"{self._users[obj.reference]} refers to {obj.reference}, {_ONLY_IF_NAMED}"
         for obj in at_risk:
             if obj.identity.kind in HOLD_DATA or _name(obj.identity) in self._stored:
-                return f"{obj.reference} would be deleted with it, {_ONLY_IF_NAMED}"
+                return f"deleting it would also delete {obj.reference}, {_ONLY_IF_NAMED}"
         return ""
 
     def _has_selector(self, namespace: str, name: str) -> bool:
@@ -295,9 +295,9 @@ def prune(api: ApiServer, additions: Sequence[Addition], wait_seconds: float) ->
             if (deletion := pending_deletion(found)) is not None:
                 addition.why = f"it is still being deleted; {deletion}"
             elif found is not None and addition.is_dependent:
-                addition.why = "Kubernetes has not deleted it with its owner"
+                addition.why = "Kubernetes did not delete it along with its owner"
             else:
-                addition.why = "" if found is None else "somebody has created it again"
+                addition.why = "" if found is None else "it was recreated by another client"
         waiting = [addition for addition in waiting if not addition.is_gone]
         if not waiting:
             return

@@ -41,16 +41,16 @@ def failed_backend(api: ApiServer, said: str, api_version: str = "") -> Backend 
 
 def backend_remedy(api: ApiServer, backend: Backend) -> str:
     """What to do about the server."""
-    start = advice("start the server of {}", backend.title)
+    start = advice("start the backend of {}", backend.title)
     with suppress(errors.ApiForbidden, TypeUnavailable):
         for service in backend.services:
             namespace = f"/api/v1/namespaces/{service.namespace}"
             if api.get(f"{namespace}/services/{service.name}") is None and not is_terminating(api.get(namespace)):
                 start = advice(
-                    "{} lacks its {}: restore it with `backstay kube restore SOURCE -n {}`",
+                    "{} is missing its {}; restore it with `backstay kube restore SOURCE -n {}`",
                     backend.title, str(service), service.namespace,
                 )  # fmt: skip
-    return advice("{}, and run the same command again. If the server cannot start, {}", start, backend.last_resort)
+    return advice("{}, then rerun the command. If the backend cannot be started, {}", start, backend.last_resort)
 
 
 def _admission_webhooks(api: ApiServer, name: str) -> Iterator[Backend]:
@@ -62,7 +62,7 @@ def _admission_webhooks(api: ApiServer, name: str) -> Iterator[Backend]:
                     services=tuple(called_services(_WEBHOOKS, {"webhooks": webhooks})),
                     last_resort=_by_deleting(
                         f"{resource}/{text(configuration, 'metadata', 'name')}",
-                        "the cluster then accepts objects without the checks and changes of its webhooks",
+                        "the cluster will then admit objects without validation or mutation by these webhooks",
                     ),
                 )
 
@@ -73,8 +73,8 @@ def _conversion_webhooks(api: ApiServer, group: str, kind: str) -> Iterator[Back
             yield Backend(
                 title=f"the conversion webhook of {text(definition, 'metadata', 'name')}",
                 services=tuple(called_services(_DEFINITIONS, definition)),
-                last_resort="decide whether to set the conversion strategy of the definition to None: objects that are "
-                "written in another version may then lose fields",
+                last_resort="consider setting the CRD's conversion strategy to None; objects that are written in a "
+                "different version may then lose fields",
             )
 
 
@@ -86,13 +86,13 @@ def _aggregated_api(api: ApiServer, api_version: str) -> Backend | None:
     return Backend(
         title=f"the aggregated API {api_version}",
         services=services,
-        last_resort=_by_deleting(f"apiservices/{name}", "the cluster then lacks this API"),
+        last_resort=_by_deleting(f"apiservices/{name}", "this API will then be unavailable"),
     )
 
 
 def _by_deleting(name: str, consequence: str) -> str:
     return advice(
-        "decide whether to delete {}: {}, until `backstay kube restore SOURCE {}` brings it back",
+        "consider deleting {}; {} until you restore it with `backstay kube restore SOURCE {}`",
         name,
         consequence,
         name,

@@ -17,7 +17,7 @@ from backstay.kube.safe_access import mapping
 
 def waiting_text(blocker: Step) -> str:
     """The problem of a step that `blocker` holds up."""
-    return f"it waits for {blocker.reference}, which is not restored"
+    return f"it depends on {blocker.reference}, which is not restored"
 
 
 def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) -> None:
@@ -25,7 +25,7 @@ def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) ->
     users: dict[Reference, Step] = {}
     for step in (step for step in plan.steps if step.may_be_created or (step.is_awaited and step.is_expected)):
         if lacking := next(filter(stays_missing, requirements(step)), None):
-            step.problem = f"it needs {lacking}, which is missing and excluded"
+            step.problem = f"it requires {lacking}, which is missing and excluded"
             step.cause = Cause.EXCLUSION
         elif step.may_be_created:
             identity = step.identity
@@ -47,7 +47,9 @@ def settle_unreadable(plan: Plan, living: Living) -> None:
     for step in (step for step in plan.steps if step.may_be_created and not step.problem):
         children = (child for child in lost.values() if is_possible_custom_owner(step.reference, child.namespace))
         if child := next(children, None):
-            step.problem = f"it may own {child}, which cannot be decoded; its operator would make a new one"
+            step.problem = (
+                f"it may own {child}, which cannot be decoded and which its operator would replace with a new one"
+            )
             step.cause = Cause.OTHER_STEP
 
 
@@ -70,14 +72,17 @@ def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
 
     One of these may be the missing controller. Its first act would be to delete what the held objects stand for.
     """
-    reasons = {obstacle.reference: f"held by {', '.join(foreign_finalizers(obstacle.living))}" for obstacle in held}
-    reasons |= {Reference.to(one.container): f"it waits for {one.reference}" for one in held if one.container}
+    reasons = {obstacle.reference: f"blocked by {', '.join(foreign_finalizers(obstacle.living))}" for obstacle in held}
+    reasons |= {Reference.to(one.container): f"it is waiting for {one.reference}" for one in held if one.container}
     for step in plan.attempted:
         if step.reference in reasons:
             step.problem = f"{STILL_THERE}; {reasons[step.reference]}"
             step.cause = Cause.DELETION
         elif pod_of(step.identity, step.stored) and not step.lacks_only_links:
-            step.problem = f"it waits for {held[0].reference}, because it may run the controller of that finalizer"
+            step.problem = (
+                f"it is deferred until {held[0].reference} has been deleted, because it may run the controller for "
+                "that finalizer"
+            )
             step.cause = Cause.OTHER_STEP
     hold_back_blocked(plan)
 
@@ -100,8 +105,8 @@ def drop_surplus_pods(plan: Plan) -> None:
             expected[workload.reference] += 1
             replicas = mapping(workload.stored, "spec").get("replicas")
             if isinstance(replicas, int) and expected[workload.reference] > replicas:
-                pod.why, pod.is_expected = "a patch gives its workload fewer replicas", False
-                pod.remedy = "scale the workload up"
+                pod.why, pod.is_expected = "a patch reduces its workload's replica count", False
+                pod.remedy = "scale up the workload"
 
 
 def fail_dependents(plan: Plan) -> None:

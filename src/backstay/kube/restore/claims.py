@@ -15,8 +15,8 @@ from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 
 _RESCUE = (
-    "to save the data, set persistentVolumeReclaimPolicy to Retain in the volume {} at once. If the storage "
-    "has not deleted the disk by then, run the same command again"
+    "to save the data, set persistentVolumeReclaimPolicy to Retain on the volume {} immediately. If the disk has not "
+    "been deleted by then, rerun the command"
 )
 
 
@@ -113,7 +113,10 @@ class Claims:
     def _volumes_on_nodes(self) -> Iterator[str]:
         for name, volume in self._coming.items() if self._volumes.is_other_cluster else ():
             if is_on_a_node(volume):
-                yield f"the disk of PersistentVolume {name} is a path on a node: this cluster has the data only if it has that node"
+                yield (
+                    f"PersistentVolume {name} uses a local path on a node, so its data is only available if that node "
+                    "is part of this cluster"
+                )
 
 
 def _may_bind(claim: JsonObject, volume: JsonObject) -> bool:

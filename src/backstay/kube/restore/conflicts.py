@@ -16,8 +16,8 @@ from backstay.kube.values import Identity, JsonObject, KubernetesObject
 UNFINISHED = "backstay-unfinished"
 """The field manager of an object that does not have its status and its former field managers back yet."""
 
-CHANGED_SINCE_PLAN = "somebody changed the object after the restore was planned"
-STILL_THERE = "the old one is still being deleted"
+CHANGED_SINCE_PLAN = "the object was modified after the restore was planned"
+STILL_THERE = "the old object is still being deleted"
 
 _ASSIGNED = re.compile(r"^spec\..*(clusterIPs?|[nN]odePort|ipFamilies|ipFamilyPolicy)$")
 _AGGREGATION_CONTROLLER = "clusterrole-aggregation-controller"
@@ -60,9 +60,9 @@ def judge(
             return Verdict(Action.KEEP)
         may_evict = any(change.path.startswith("spec.taints") for change in lacks)
         if all(change.after is MISSING for change in lacks) and not may_evict:
-            return Verdict(Action.FINISH, "it was created again without these parts", lacks)
-    why = "the object has changed since the backup" if is_same else "somebody created another object with this name"
-    return Verdict(Action.CONFLICT, "the object exists without the patch" if is_unchanged else why, fields)
+            return Verdict(Action.FINISH, "it was recreated without these fields", lacks)
+    why = "the object has changed since the backup" if is_same else "a different object with this name has been created"
+    return Verdict(Action.CONFLICT, "the object already exists without the patch" if is_unchanged else why, fields)
 
 
 def differences(

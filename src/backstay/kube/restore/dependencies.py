@@ -33,9 +33,9 @@ from backstay.kube.values import JsonObject, KubernetesObject
 _DEFAULT_CLASS = "kubernetes.io/is-default-class"
 """How the annotation of a default StorageClass, IngressClass or VolumeSnapshotClass ends."""
 _AGGREGATION = "aggregate-to-"
-_NOWHERE = "neither the cluster nor the backup has it"
-_NOT_DEFAULT = "it is only needed, so it does not become the default of the whole cluster"
-_NOT_AGGREGATED = "it is only needed, so its rules are not added to other roles"
+_NOWHERE = "it does not exist in the cluster or in the backup"
+_NOT_DEFAULT = "it is restored only as a dependency, so it is not made the cluster-wide default"
+_NOT_AGGREGATED = "it is restored only as a dependency, so its rules are not aggregated into other roles"
 
 
 class Confinement:
@@ -167,9 +167,10 @@ class Lacks:
         living = self._living.referred(reference)
         for secret in former if living else ():
             if secret not in pull_secrets(namespace, living):
-                why = f"{reference} no longer names it as a pull secret"
+                why = f"{reference} no longer lists it as an image pull secret"
                 remedy = advice(
-                    "to change the account for all its Pods, {}", self._remedies.by_overwriting(account.identity)
+                    "to change the ServiceAccount for all of its pods, {}",
+                    self._remedies.by_overwriting(account.identity),
                 )
                 yield Lack(secret, step.reference, why, remedy)
             elif self._stored(secret) is None and self._is_missing(secret):
@@ -206,7 +207,7 @@ class Lacks:
         return Lack(
             reference=reference,
             user=user,
-            why=f"it gave rights to {account}, and {fate}",
+            why=f"it granted permissions to {account} and {fate}",
             remedy=self._remedies.by_naming(binding.identity),
             is_revoked=is_revoked and user != account,
         )

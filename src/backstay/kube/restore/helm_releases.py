@@ -20,8 +20,8 @@ from backstay.kube.restore.steps import Action, Addition, Plan, Step
 from backstay.kube.safe_access import text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
-_ONLY_WHOLE = "it belongs to the Helm release {}, which can only go back as a whole"
-_SELECT_ALL = "select all of it, with --prune and --overwrite"
+_ONLY_WHOLE = "it belongs to the Helm release {}, which can only be rolled back as a whole"
+_SELECT_ALL = "select all of its objects and add --prune and --overwrite"
 
 
 def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_options: Command) -> None:
@@ -48,15 +48,17 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
         name = f"the Helm release {release.name} in {release.namespace}"
         if is_excerpt(objects):  # it has only the records that a restore has replaced
             has_moved_on = bool(stored) and revision_of(present[-1]) >= revision_of(stored[-1])
-            advice = "was upgraded after these objects were saved; change it with Helm" if has_moved_on else ""
+            advice = "was upgraded after these objects were saved; use Helm to change it" if has_moved_on else ""
         elif any(obj.json is None and obj.identity.name.startswith(release.record_prefix) for obj in candidates):
-            advice = "has records that cannot be read in the backup; encrypted ones need --encryption-config"
+            advice = (
+                "has release records that cannot be read from the backup; encrypted records require --encryption-config"
+            )
         elif _goes_back_whole(release, steps, added, stored, present):
             advice = ""
         else:
             removed = _removed_by_upgrade(release, steps, present[-1])
             if any(step.is_named or step.identity.kind in HOLD_DATA for step in removed):
-                advice = f"has a newer revision, which lacks restored objects; to take it back, {_SELECT_ALL}"
+                advice = f"has a newer revision that does not include some of the restored objects; to roll it back, {_SELECT_ALL}"
             else:
                 advice = _advice(release, stored, present, helm_options)
                 for step in removed:
@@ -66,7 +68,8 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
             _hold_back(release, steps, added)
             plan.helm_advice.append(f"{name} {advice}")
             plan.warnings += [
-                f"{name_of(step.identity)} goes back alone, and the next `helm upgrade` may change it again"
+                f"{name_of(step.identity)} is restored without the rest of its release, so the next `helm upgrade` "
+                "may change it again"
                 for step in steps
                 if step.action is Action.OVERWRITE
             ]
@@ -137,15 +140,17 @@ def _hold_back_step(release: HelmRelease, step: Step) -> None:
 
 def _advice(release: HelmRelease, stored: list[JsonObject], present: list[JsonObject], helm_options: Command) -> str:
     if not stored:
-        return "was installed after the backup; to remove it, uninstall it with Helm"
+        return "was installed after the backup was taken; to remove it, uninstall it with Helm"
     deployed = [record for record in stored if text(record, "metadata", "labels", "status") == "deployed"] or stored
     revision, manifests = revision_of(deployed[-1]), manifests_of(deployed[-1])
     if not any(revision_of(record) == revision and manifests_of(record) == manifests for record in present):
-        return f"no longer has the revision of the backup; {_SELECT_ALL}"
+        return f"no longer has the backed-up revision in its history; {_SELECT_ALL}"
     rollback = suggest(ROUTINE, "helm rollback {} {} -n {}{}", release.name, revision, release.namespace, helm_options)
     lost = sorted(_with_data(manifests_of(present[-1])) - _with_data(manifests))
-    warning = f"first save the data of {', '.join(lost)}, which a rollback deletes, and then " if lost else ""
-    return f"has revision {revision_of(present[-1])} now; {warning}return to that of the backup with `{rollback}`"
+    warning = f"first back up the data in {', '.join(lost)}, which a rollback would delete, and then " if lost else ""
+    return (
+        f"is now at revision {revision_of(present[-1])}; {warning}roll back to the backed-up revision with `{rollback}`"
+    )
 
 
 def _with_data(manifests: list[JsonObject] | None) -> set[str]:

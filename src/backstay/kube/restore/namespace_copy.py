@@ -64,9 +64,9 @@ class NamespaceCopy:
             return  # a class or a definition, which the copy shares
         yield from self.notes[reference]
         if reference in self.suspended and is_true(obj, "spec", "suspend"):
-            yield "is suspended, so that it does not repeat the original's work"
+            yield "is suspended so that it does not duplicate the original's work"
         if paths := _mentions(identity, obj, self.original):
-            yield f"still points to {self.original} in {', '.join(paths)}"
+            yield f"still refers to {self.original} in {', '.join(paths)}"
 
 
 def copy_namespace(objects: Objects, old: str, new: str, excluded: Excluded) -> NamespaceCopy:
@@ -84,14 +84,14 @@ def copy_namespace(objects: Objects, old: str, new: str, excluded: Excluded) -> 
             continue
         if not identity.namespace and is_terminating(obj.json):
             raise errors.RestoreRefused(
-                f"the namespace {old} was already being deleted in this state, so it cannot be copied",
-                next_step="choose an earlier state with --at, or an earlier backup",
+                f"the namespace {old} was already being deleted at this restore point, so it cannot be copied",
+                next_step="select an earlier restore point with --at, or use an earlier backup",
             )
         if obj.json is None or resource is None:
             raise errors.RestoreRefused(
                 f"{obj.identity} cannot be read, so the namespace cannot be copied",
                 why=str(obj.problem or ""),
-                next_step="an encrypted object needs --encryption-config",
+                next_step="if the object is encrypted, add --encryption-config",
             )
         if why := _why_left_out(identity, obj.json):
             left_out.append((obj, why))
@@ -141,17 +141,17 @@ def _pointing_into(objects: Objects, old: str, new: str) -> Iterator[tuple[Refer
 def _why_left_out(identity: Identity, obj: JsonObject) -> str:
     pod = pod_of(identity, obj)
     if helm.revision_of(obj):
-        return "with this record, Helm could change or delete the original"
+        return "this release record would allow Helm to modify or delete the original"
     if identity.group_resource == SNAPSHOTS:
-        return "it would take a new snapshot of an empty claim"
+        return "it would take a new snapshot of an empty PVC"
     if _ROUTES.fullmatch(identity.kind):
-        return "it would take requests for the original's host names"
+        return "it would receive traffic for the original's hostnames"
     if identity.group.endswith(".toolkit.fluxcd.io") or identity.group_resource == "applications.argoproj.io":
-        return "it could deploy into the original"
+        return "it could deploy to the original namespace"
     if pod.get("hostNetwork"):
-        return "it would take the original's ports on a node"
+        return "it would use the same host ports as the original"
     if shared := [text(volume, "name") for volume in mappings(pod, "volumes") if volume.keys() - _OWN_VOLUMES]:
-        return f"it would mount the original's volume {shared[0]}, which has no claim"
+        return f"it would mount the original's volume {shared[0]}, which does not use a PVC"
     return ""
 
 
@@ -189,7 +189,7 @@ def _release(identity: Identity, obj: JsonObject) -> list[str]:
         if spec.get("clusterIP") != "None":
             fields += [(spec, "clusterIP"), (spec, "clusterIPs")]
     removed = sorted({name for holder, name in fields if holder.pop(name, None)} - {"clusterIP", "clusterIPs"})
-    return [f"does not get the original's {', '.join(removed)}"] if removed else []
+    return [f"does not inherit the original's {', '.join(removed)}"] if removed else []
 
 
 def _suspend(identity: Identity, obj: JsonObject) -> bool:

@@ -74,7 +74,7 @@ class Writer:
         """Apply a merge patch to the object of a step. Raises `NotYet` and `Refused`."""
         endpoint = self._living.endpoint(step)
         if endpoint is None:
-            raise NotYet("the server does not have its type yet")
+            raise NotYet("the API server does not serve its type yet")
         path = endpoint.path(step.identity.namespace, step.identity.name)
         answer = self._api.call("PATCH", f"{path}?fieldManager={MANAGER}", patch, content_type=MERGE_PATCH)
         if not answer.is_success:
@@ -133,7 +133,7 @@ class Writer:
             endpoint = self._served.find(version, step.identity.kind) if version else self._living.endpoint(step)
             if endpoint is None:
                 self._served.forget()
-                raise NotYet("the server does not have its type yet")
+                raise NotYet("the API server does not serve its type yet")
             yield endpoint
         except TypeUnavailable as problem:
             raise NotYet(problem.why, Cause.OUTAGE) from problem
@@ -204,7 +204,7 @@ class Writer:
         if step.action is Action.FINISH:
             self._complete(step, endpoint, found, uids)
         elif step.action is Action.KEEP and not is_deferred:
-            step.why = "somebody created the object during the restore"
+            step.why = "the object was created by another client during the restore"
         self._remember(step, found)
 
     def _complete_successor(self, step: Step, endpoint: Endpoint, found: JsonObject, uids: Mapping[str, str]) -> None:
@@ -270,7 +270,7 @@ class Writer:
                 self._give_fields_back(step, endpoint, answer.body, uids)
                 return
             living = self._read_after_conflict(step, endpoint, answer)
-        raise NotYet("other clients keep changing it")
+        raise NotYet("other clients keep modifying it")
 
     def _read_after_conflict(self, step: Step, endpoint: Endpoint, answer: Answer) -> JsonObject:
         """The object, if a patch has failed only because a controller wrote to it first."""
@@ -278,7 +278,7 @@ class Writer:
             raise failure_of(answer)
         found = self._read(step, endpoint)
         if found is None:
-            raise NotYet("somebody or a controller deleted the object again")
+            raise NotYet("the object was deleted again by a user or a controller")
         return found
 
     def _give_fields_back(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
@@ -292,7 +292,7 @@ class Writer:
                 step.is_done = True
                 return
             living = self._read_after_conflict(step, endpoint, answer)
-        raise NotYet("other clients keep changing it")
+        raise NotYet("other clients keep modifying it")
 
     def _patch_metadata(
         self, step: Step, endpoint: Endpoint, living: JsonObject, manager: str, fields: JsonObject
@@ -313,7 +313,7 @@ class Writer:
             with suppress(WriteFailure):  # Kubernetes has bound it first
                 self.patch(step, {"spec": {"volumeName": _volume_of(step)}})
         if text(found, "status", "phase") == "Pending":
-            raise NotYet("a controller has created the claim, which is not bound yet")
+            raise NotYet("a controller has created the PVC, but it is not bound yet")
 
     def _free_content(self, snapshot: Step) -> None:
         """Free the content of a deleted snapshot. If the snapshot exists by now, the content may be bound to it already."""

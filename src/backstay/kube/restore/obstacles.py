@@ -83,7 +83,7 @@ class ObstacleSearch:
         if step.identity.kind == _CLAIM and (differs or step.cause is Cause.IN_USE):
             return self._of_claim(step)
         if step.cause is Cause.IN_USE:
-            return self._obstacle(step, ObstacleKind.IN_USE, "it is deleted, and still in use")
+            return self._obstacle(step, ObstacleKind.IN_USE, "it is being deleted but is still in use")
         if step.action is Action.CREATE and is_terminating(step.living) and foreign_finalizers(step.living):
             return self._obstacle(step, ObstacleKind.FINALIZER, _held_by(step.living))
         return self._of_fixed_field(step, plan) if differs and step.needs_deletion else None
@@ -91,14 +91,14 @@ class ObstacleSearch:
     def _of_claim(self, step: Step) -> Obstacle | None:
         old, present = (text(claim, "spec", "volumeName") for claim in (step.body, step.living))
         if old == present and step.cause is Cause.IN_USE:
-            return self._obstacle(step, ObstacleKind.IN_USE, "it is deleted, and still in use")
+            return self._obstacle(step, ObstacleKind.IN_USE, "it is being deleted but is still in use")
         if not old or old == present:
             if not step.remedy and (step.needs_deletion or step.cause is Cause.IN_USE):
-                step.remedy = "a claim is replaced only to get its old volume back, so this one stays as it is"
+                step.remedy = "a PVC is replaced only to rebind its original volume, so this PVC is left unchanged"
             return None
         if step.action is Action.OVERWRITE and not step.fixed_fields:
             return None  # it is not bound yet, so the update gives it the old volume
-        obstacle = self._obstacle(step, ObstacleKind.NEW_CLAIM, "it does not have its old volume")
+        obstacle = self._obstacle(step, ObstacleKind.NEW_CLAIM, "it is not bound to its original volume")
         obstacle.displaced_volume = present
         self._compare_sizes(obstacle, old)
         with suppress(errors.ApiForbidden, TypeUnavailable):  # `access_review` reports missing rights
@@ -120,14 +120,15 @@ class ObstacleSearch:
                 if (quantity(size) or 0) > (quantity(capacity) or 0) and not is_terminating(statefulset):
                     claim.outgrown_by = Reference.to(identity)
                     claim.size_problem = (
-                        f"delete statefulsets.apps/{identity.name} with --cascade=orphan: its template asks for {size}, and "
-                        f"the old volume has {capacity}, so its next claim would get another empty volume"
+                        f"delete statefulsets.apps/{identity.name} with --cascade=orphan: its template requests "
+                        f"{size} but the original volume provides {capacity}, so its next PVC would get another empty "
+                        "volume"
                     )
 
     def _of_fixed_field(self, step: Step, plan: Plan) -> Obstacle | None:
         why = _why_fixed(step)
         if reason := self._why_irreplaceable(step):
-            step.remedy = f"{why}, and the object is not replaced, because {reason}"
+            step.remedy = f"{why}, and the object is not replaced because {reason}"
             return None
         obstacle = self._obstacle(step, ObstacleKind.FIXED_FIELD, why)
         obstacle.caution = ", and ".join(filter(None, (obstacle.caution, *self._cautions(step, plan))))
@@ -138,19 +139,19 @@ class ObstacleSearch:
     def _cautions(self, step: Step, plan: Plan) -> Iterator[str]:
         """An object that is overwritten only after a person's decision is not deleted without one either."""
         if step.stops_replicas:
-            yield "check that its newer replicas may be stopped"
+            yield "check that it is safe to stop its newer replicas"
         if step.identity.group_resource == "services" and has_addresses(step.living or {}):
-            yield "check that its clients can do without its present addresses"
+            yield "check that its clients do not depend on its current addresses"
         if self._is_other_cluster:
-            yield "check that this cluster does not need its own version"
+            yield "check that this cluster does not need its existing version of the object"
         if plan.helm_advice and release_of(step.living):
-            yield "check that the old version fits the rest of its Helm release"
+            yield "check that the old version is compatible with the rest of its Helm release"
 
     def _why_irreplaceable(self, step: Step) -> str:
         if step.identity.kind in (*HOLD_DATA, "Node"):
             return "data or other objects would be deleted with it"
         if claims := deleted_claims(step, step.body):
-            return f"with fewer replicas, Kubernetes would delete {', '.join(claims)}"
+            return f"reducing the replica count would cause Kubernetes to delete {', '.join(claims)}"
         endpoint = self._endpoint(step)
         if step.identity.group_resource == "services":
             uid = text(step.living, "metadata", "uid")
@@ -162,7 +163,7 @@ class ObstacleSearch:
         answer = self._api.call("POST", endpoint.path(step.identity.namespace) + DRY_RUN, step.body)
         is_taken = any(words in answer.message for words in ("already allocated", "exceeded quota"))
         is_accepted = answer.is_success or answer.reason == "AlreadyExists" or is_taken
-        return "" if is_accepted else f"it could not be created again: {answer.message}"
+        return "" if is_accepted else f"it could not be recreated: {answer.message}"
 
     def _obstacle(self, step: Step, kind: ObstacleKind, why: str) -> Obstacle:
         identity = step.identity
@@ -171,7 +172,7 @@ class ObstacleSearch:
         obstacle = Obstacle(kind=kind, identity=identity, living=living, path=path, why=why)
         if not is_terminating(living) and (finalizers := cleanup_finalizers(living)):
             obstacle.caution = (
-                f"stop the controller of {', '.join(finalizers)}, which may delete what the object stands for"
+                f"stop the controller for {', '.join(finalizers)}, which may delete the underlying resources"
             )
         return obstacle
 
@@ -247,9 +248,9 @@ def _why_fixed(step: Step) -> str:
     """The server may refuse an update without saying which of its fields is immutable."""
     paths = [field.path for field in step.fixed_fields]
     if len(paths) == 1:
-        return f"no update can change {paths[0]}"
+        return f"{paths[0]} cannot be changed by an update"
     more = f" and {len(paths) - _MOST_NAMED} more" if len(paths) > _MOST_NAMED else ""
-    return f"no update can change all of {', '.join(paths[:_MOST_NAMED])}{more}"
+    return f"an update cannot change all of {', '.join(paths[:_MOST_NAMED])}{more}"
 
 
 def _held_by(obj: JsonObject | None) -> str:

@@ -42,13 +42,13 @@ class PatchReview:
         for step, why in zip(steps, reasons, strict=True):
             if why:
                 raise errors.PatchInvalid(
-                    f"the API server refuses the patched {step.identity}",
+                    f"the API server rejected the patched {step.identity}",
                     why=why,
-                    next_step="correct the patch; nothing was written",
+                    next_step="correct the patch; no changes were made",
                 )
         if unchecked := sorted({step.identity.group_resource for step in steps if not step.is_validated}):
             plan.warnings.append(
-                f"the API server cannot validate the patches of {', '.join(unchecked)} now, but only when they are written"
+                f"the API server cannot validate the patches for {', '.join(unchecked)} until the objects are written"
             )
 
     def _review(self, step: Step) -> str:

@@ -27,9 +27,9 @@ def retain_volumes(api: ApiServer, names: Iterable[str], again: Command) -> None
     """Retain as many as possible. Raises `RestoreIncomplete` if one fails, because the plan has promised its data."""
     if failures := list(_retain_each(api, names)):
         raise errors.RestoreIncomplete(
-            "a volume could not be saved from the deletion of its claim, so nothing was restored",
+            "a volume could not be protected from the deletion of its PVC, so no objects were restored",
             why="\n".join(failures[:_MOST_NAMED]),
-            next_step=advice("restore what is left with `{}`", again),
+            next_step=advice("restore what remains with `{}`", again),
         )
 
 
@@ -50,7 +50,7 @@ def end_deletions(api: ApiServer, served: Served, plan: Plan, *, wait_seconds: f
             )
             raise errors.NamespaceEnding(
                 f"the namespace {name} is still being deleted",
-                why=f"finalizers keep these objects: {', '.join(names)}",
+                why=f"these objects are blocked by finalizers: {', '.join(names)}",
                 next_step=by_replacing(plan),
             )
         wait_until_gone(api, served, name, wait_seconds)
@@ -71,7 +71,7 @@ def _retain_each(api: ApiServer, names: Iterable[str]) -> Iterator[str]:
     for name in names:
         try:
             if not retain_volume(api, name):
-                yield f"{name}: the storage was told to delete it after the plan was made"
+                yield f"{name}: deletion of the volume started after the restore was planned"
         except (WriteFailure, TypeUnavailable) as failure:
             yield f"{name}: {failure}"
 
@@ -103,7 +103,7 @@ def _release(api: ApiServer, obstacle: Obstacle, *, has_dependents: bool) -> Non
         said = failure.why if isinstance(failure, TypeUnavailable) else str(failure)
         backend = failed_backend(api, said)
         raise errors.RestoreIncomplete(
-            f"the finalizer of {obstacle.reference} cannot be removed",
+            f"the finalizer on {obstacle.reference} cannot be removed",
             why=said,
             next_step=_without(backend) if backend is not None else "",
         ) from failure
@@ -112,8 +112,8 @@ def _release(api: ApiServer, obstacle: Obstacle, *, has_dependents: bool) -> Non
 def _without(backend: Backend) -> str:
     """The server of a webhook is often the very controller whose cleanup must not run."""
     return advice(
-        "{} does not answer, and starting its server may start the finalizer's cleanup. Instead, {}. Then run the same "
-        "command again",
+        "{} is not responding, and starting its backend may trigger the finalizer's cleanup. Instead, {}. Then rerun "
+        "the command",
         backend.title,
         backend.last_resort,
     )

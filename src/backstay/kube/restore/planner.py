@@ -185,7 +185,7 @@ class Planner:
         verdict = judge(step.identity, step.stored, living, self.context, is_patched=step.is_patched)
         is_replaced = verdict.action is Action.CONFLICT and is_recreation(step.stored, living or {})
         if is_replaced and is_extended_definition(step.identity, verdict.fields) and not self._may_overwrite(step):
-            step.adaptation = "it was installed again with more fields, and keeps them"
+            step.adaptation = "it was reinstalled with additional fields, which are preserved"
             return Verdict(Action.KEEP)
         return verdict
 
@@ -200,9 +200,9 @@ class Planner:
         step.owners = tuple(self._owners(step.identity, step.stored))
         step.action = Action.CREATE
         if step.is_spared:
-            step.problem = f"{step.why}, and the plan has not shown it with its patch"
+            step.problem = f"{step.why}, and the plan did not include its patched version"
         elif step.identity.group_resource in (SNAPSHOTS, CONTENTS):
-            step.problem = f"{step.why}, and the plan has not checked whether the storage keeps the snapshot"
+            step.problem = f"{step.why}, and the plan did not check whether the storage backend retains the snapshot"
         if step.problem or not (step.body or self._make_body(step)):
             step.action, step.is_expected = Action.LEAVE, False
 
@@ -252,14 +252,14 @@ class Planner:
         """Add the objects that a copy lacks, and those that the user has named and another option does not select."""
         for obj, why in self._wanted.not_copied:
             if self._wanted.selects(obj):
-                remedy = "to use it in the copy, export it with `backstay kube export`, and adapt it by hand"
+                remedy = "to use it in the copy, export it with `backstay kube export` and adapt it manually"
                 step = Step(obj.identity._replace(namespace=self._wanted.namespace or ""), Action.LEAVE, remedy=remedy)
                 self._steps[step.reference] = step
                 step.leave_out(f"it is not copied: {why}", self._living.referred(step.reference))
         for reference in self._named - self._steps.keys():
             if (named := self.stored(reference)) is not None:
                 step = self._steps[reference] = Step(named.identity, Action.LEAVE, is_named=True)
-                step.leave_out("-n, -l or --missing-in does not select it", self._living.referred(reference))
+                step.leave_out("it is not selected by -n, -l or --missing-in", self._living.referred(reference))
 
     def _add_unfinished_relatives(self) -> None:
         """Add the owners of selected objects, and their other children, if an interrupted run has left them unfinished."""
@@ -334,7 +334,10 @@ class Planner:
                 step.left = why
                 step.problem = step.why if obj.key in self._overwrite else step.problem
         elif step.is_confined and self._confinement.is_aggregated(step.stored):
-            step.leave_out("it is only needed, and its rules would be added to another role whatever its labels", None)
+            step.leave_out(
+                "it is only a dependency, and its rules would be aggregated into another role regardless of its labels",
+                None,
+            )
             step.adaptation, step.is_confined = "", False
         elif why is None or (creator is Creator.NOBODY and (why is not Left.DATA or is_brought or step.adaptation)):
             self._compare(step, may_overwrite=obj.key in self._overwrite)
@@ -346,7 +349,8 @@ class Planner:
                 step.is_expected, step.is_unseen = False, True
                 if creator is not Creator.NOT_NEEDED:
                     step.problem = (
-                        f"you may not list {identity.group_resource}, so backstay cannot tell whether it exists"
+                        f"you are not allowed to list {identity.group_resource}, so backstay cannot determine whether "
+                        "it exists"
                     )
 
     def _adapt(self, step: Step, *, is_brought: bool) -> None:
@@ -371,7 +375,7 @@ class Planner:
                 step.stored = registered_node(step.stored, living)
         elif is_new and (marked := with_helm_marks(step.stored, living)) != step.stored:
             step.stored = marked
-            step.adaptation = "Helm has installed it again, and it keeps Helm's marks"
+            step.adaptation = "Helm has reinstalled it, so Helm's labels and annotations are preserved"
 
     def _is_chosen_node(self, step: Step) -> bool:
         """Whether it is a Node that the user has asked for, by its name or its type."""
@@ -438,7 +442,7 @@ class Planner:
             step.held = str(deletion)
             report_if_stuck(step, self._living)
         elif living is not None and self._is_definition_ending(identity):
-            step.action, step.why, step.fields = Verdict(Action.CREATE, "it will be deleted with its definition")
+            step.action, step.why, step.fields = Verdict(Action.CREATE, "it will be deleted along with its CRD")
         step.was_missing = step.action is Action.CREATE
         if step.was_missing and (why := self._storage.why_without_data(step)):
             step.action, step.why, step.is_expected = Action.LEAVE, why, False
@@ -469,7 +473,7 @@ class Planner:
             # While its claim exists, nobody has told the storage to delete the data.
             claim = claim_of(step.stored, self._living.referred)
             step.why, step.is_expected = (
-                "its policy is Delete, so the storage is told to delete the disk with its claim",
+                "its reclaim policy is Delete, so the disk is deleted along with its PVC",
                 False,
             )
             if step.was_missing and not is_gone(claim):
@@ -480,9 +484,9 @@ class Planner:
             step.is_expected = False
             if step.was_missing:
                 comes = (
-                    "its kubelet registers it at its next start"
+                    "its kubelet will register it the next time it starts"
                     if identity.resource == "nodes"
-                    else "it is not needed in most cases"
+                    else "it is usually not needed"
                 )
                 step.problem = f"{comes}; to restore it, specify it as TYPE/NAME"
         elif creator in (Creator.STARTING_SERVER, Creator.HISTORY):
@@ -523,10 +527,10 @@ class Planner:
         )
         if self.is_other_cluster and is_of_cluster and step.left is Left.MADE and identity.resource != "namespaces":
             step.remedy = "join the machine to this cluster" if identity.resource == "nodes" else ""
-            return "every cluster has its own"
+            return "it is specific to each cluster"
         parents = [parent for parent in deleted_with(identity, step.stored) if self.stored(parent) is not None]
         if parents and all(map(self._drops_children, parents)):
-            return "its owner has changed since the backup, or is not restored"
+            return "its owner has changed since the backup or is not restored"
         return ""
 
     def _drops_children(self, reference: Reference) -> bool:
@@ -588,7 +592,7 @@ class Planner:
             return
         comes = any(self._steps[reference].action is Action.CREATE for _, reference in step.owners)
         if comes or link_patch(step, step.living, self._living.referred):
-            step.action, step.why = Action.FINISH, "it has to be connected with its owner or claim again"
+            step.action, step.why = Action.FINISH, "it must be relinked to its owner or PVC"
             step.lacks_only_links = step.is_expected = True
             step.workload = None
 
@@ -597,10 +601,12 @@ class Planner:
         identity, made = step.identity, self._body(step)
         endpoint = self._endpoint(identity, made)
         if endpoint is None and self._will_be_aggregated(made):
-            self._defer(step, "its APIService is not restored yet")  # the server of that API may still have the object
+            self._defer(
+                step, "its APIService has not been restored yet"
+            )  # the server of that API may still have the object
             return False
         if endpoint is None and not self._will_be_defined(identity):
-            self._give_up(step, f"the server has no {identity.kind} in version {text(made, 'apiVersion')}")
+            self._give_up(step, f"the API server does not serve {identity.kind} in version {text(made, 'apiVersion')}")
             return False
         if endpoint is not None:
             made["apiVersion"] = endpoint.api_version

@@ -39,7 +39,7 @@ def keep_assigned_addresses(step: Step, living: JsonObject | None) -> bool:
         return False
     step.with_old_addresses = step.with_old_addresses or step.stored
     step.stored = adapted
-    step.adaptation = "it was created again, and keeps its new address"
+    step.adaptation = "it was recreated and keeps its new address"
     return True
 
 

@@ -29,7 +29,7 @@ class Remedies:
     def by_overwriting(self, identity: Identity) -> str:
         """For an object that the cluster has in another form."""
         command = fragment("{} --overwrite {}", self._naming(identity), name_of(identity))
-        return advice("restore it as in the backup with `{}`", command)
+        return advice("restore the backed-up version with `{}`", command)
 
     def replacing(self, plan: Plan, overwrites: Sequence[Step]) -> str:
         """The same command, with the permission to replace what is in the way of `plan`; empty if nothing is."""
@@ -47,8 +47,8 @@ class Remedies:
         for step in plan.of(Action.CREATE):
             if step.reference in called and step.is_dependency:
                 yield advice(
-                    "{} is restored too, because a webhook or an aggregated API needs it. If the server behind it is gone as "
-                    "well, restore that with `{}`",
+                    "{} is also restored because a webhook or an aggregated API requires it. If its backend has also "
+                    "been deleted, restore the backend with `{}`",
                     str(step.reference),
                     self.of_namespace(step.identity.namespace),
                 )
@@ -70,9 +70,9 @@ class Remedies:
     def _of_left_out(self, step: Step) -> str:
         is_pod_of_job = step.left is Left.OWNED and step.identity.group_resource == "pods"
         if is_pod_of_job or step.creator in (Creator.HISTORY, Creator.ONLY_CONTROLLER):
-            return "it comes back with its owner, as that was in the backup"
+            return "it is recreated when its owner is restored to the backed-up version"
         if step.left is Left.DATA:
-            return advice("if the storage still has its disk, {}", self.by_naming(step.identity))
+            return advice("if its disk still exists, {}", self.by_naming(step.identity))
         return self.by_naming(step.identity)
 
     def _is_asked_for(self, step: Step) -> bool:
@@ -102,4 +102,4 @@ def full_name_of(identity: Identity) -> str:
 
 def by_replacing(plan: Plan) -> str:
     """The advice to run `plan.next_command`; empty if there is none."""
-    return advice("save and replace what is in the way with `{}`", plan.next_command) if plan.next_command else ""
+    return advice("save and replace the blocking objects with `{}`", plan.next_command) if plan.next_command else ""

@@ -32,7 +32,7 @@ from backstay.runtime.wait import poll
 
 _TRIES = 8
 _VANISH_SECONDS = 3.0
-_BUSY = "other clients keep changing it"
+_BUSY = "other clients keep modifying it"
 
 
 class Remover:
@@ -108,12 +108,14 @@ class Remover:
         obstacle.displaced_volume = text(found, "spec", "volumeName")
         self._retain_data(obstacle, found)
         if not old_volume or not reserve_volume(self._api, old_volume, obstacle.identity):
-            raise Refused(f"its old volume {old_volume} is gone")
+            raise Refused(f"its original volume {old_volume} no longer exists")
         if obstacle not in self._deleted_claims:
             self._delete(obstacle)
             self._deleted_claims.add(obstacle)
             # A Pod must not start again with one old and one new volume, or before its Secrets are back.
-            raise NotYet(f"{STILL_THERE}; its Pods are deleted after the other writes", Cause.DELETION)
+            raise NotYet(
+                f"{STILL_THERE}; its pods will be deleted after the other objects have been written", Cause.DELETION
+            )
         self._delete_pods(obstacle)
         return True
 
@@ -126,7 +128,7 @@ class Remover:
         for pod in pods:
             name = text(pod, "metadata", "name")
             if not controller_of(pod) and _uid(pod) not in planned:
-                raise Refused(f"the Pod {name} uses the claim now, and nothing would create that Pod again")
+                raise Refused(f"the PVC is now used by the pod {name}, which no controller would recreate")
             if not is_terminating(pod):
                 self._send_delete(f"{path}/{name}", pod, "Background")
 

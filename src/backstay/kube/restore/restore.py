@@ -202,9 +202,9 @@ class Restore:
         incomplete = why_incomplete(self._objects)
         if self._prunes and incomplete:
             raise errors.Usage(
-                "--prune needs a complete backup of the whole cluster",
-                why=f"SOURCE is not one: {incomplete}",
-                next_step="restore without --prune, or choose another backup",
+                "--prune requires a complete backup of the entire cluster",
+                why=f"SOURCE is not a complete backup: {incomplete}",
+                next_step="restore without --prune, or select a different backup",
             )
         plan = self._planner.plan()
         if incomplete and not is_excerpt(self._objects) and self._planner.stored(FIRST_NAMESPACE) is not None:
@@ -227,7 +227,10 @@ class Restore:
             if step.reference in earlier and not is_settled:
                 step.is_in_doubt = True
                 change = earlier[step.reference].value
-                step.why = f"it was {change} just before the chosen state; {fragment('--at {}', before)} is before that"
+                step.why = (
+                    f"it was {change} just before the selected restore point; use {fragment('--at {}', before)} for "
+                    "the state before that change"
+                )
         return plan
 
     def prepare(self, plan: Plan, undo_file: Path) -> None:
@@ -243,7 +246,9 @@ class Restore:
         plan.retained = []
         for step in plan.steps:
             if step.is_expected and step.was_missing:
-                step.problem = f"{STILL_THERE}; {step.held}" if step.held else "it is missing, and nothing was restored"
+                step.problem = (
+                    f"{STILL_THERE}; {step.held}" if step.held else "it is missing, and no objects were restored"
+                )
                 step.cause = Cause.DELETION if step.held else None
         return plan
 
@@ -350,7 +355,7 @@ class Restore:
         uids = [text(obj, "metadata", "uid") for obj in (stored.json if stored is not None else None, living)]
         if all(uids) and uids[0] != uids[1]:
             raise errors.OtherCluster(
-                "the backup is not from the cluster of this kubeconfig context",
+                "the backup belongs to a different cluster than this kubeconfig context",
                 where=f"{self._api.access.server}, context {self._api.access.context}",
             )
 

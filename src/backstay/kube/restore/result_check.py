@@ -42,7 +42,7 @@ class ResultCheck:
             offered = {obstacle.reference for obstacle in plan.obstacles if obstacle.is_offered}
             remedies = (self._remedy(step) for step in failed[:_MOST_NAMED] if step.reference not in offered)
             raise kind(
-                f"{counted(len(failed), 'object is', 'objects are')} not restored",
+                f"{counted(len(failed), 'object was', 'objects were')} not restored",
                 why=_reasons(failed),
                 next_step=_lines(next(filter(None, remedies), ""), by_replacing(plan)),
             )
@@ -53,7 +53,8 @@ class ResultCheck:
                 why="\n".join(
                     f"{_name(step)}: {', '.join(step.lasting_differences)}" for step in altered[:_MOST_NAMED]
                 ),
-                next_step="the API server, a webhook or a controller has changed these fields; check that the new values are right",
+                next_step="these fields were changed by the API server, a webhook or a controller; check that the "
+                "new values are correct",
             )
         self._require_nothing_added(plan)
 
@@ -61,41 +62,45 @@ class ResultCheck:
         """The differences that are probably intended. A person reads them as remarks, and a program as `RestoreConflict`."""
         if bindings := plan.revoked_bindings:
             yield errors.RestoreConflict(
-                f"restored workloads are missing {counted(len(bindings), 'role binding')}, deleted before the incident",
+                f"restored workloads are missing {counted(len(bindings), 'role binding')} deleted before the incident",
                 why=", ".join(str(binding.reference) for binding in bindings[:_MOST_NAMED]),
                 next_step=_lines(
-                    "if this access was revoked on purpose, no action is needed. Otherwise:",
+                    "if this access was revoked intentionally, no action is needed. Otherwise:",
                     *(binding.remedy for binding in bindings[:_MOST_NAMED]),
                 ),
             )
         if later := [step for step in plan.of(Action.CONFLICT) if step.is_later_work]:
             yield errors.RestoreConflict(
-                f"{counted(len(later), 'object was', 'objects were')} changed after the accident, and left alone",
+                f"{counted(len(later), 'object was', 'objects were')} modified after the incident and not overwritten",
                 why=_names(later),
-                next_step="if that was intended, nothing is left to do",
+                next_step="if this was intentional, no action is needed",
             )
         if self.earlier is not None and (doubted := [step for step in plan.steps if step.is_in_doubt]):
             yield errors.RestoreConflict(
-                f"{counted(len(doubted), 'object was', 'objects were')} changed or added just before the restored state",
+                f"{counted(len(doubted), 'object was', 'objects were')} modified or added just before the restore point",
                 why=_names(doubted),
-                next_step="if that was intended, nothing is left to do. If it was a part of the accident, repeat the command "
-                f"with {fragment('--at {}', self.earlier.at)} to see the differences",
+                next_step="if this was intentional, no action is needed. If it was part of the incident, rerun the "
+                f"command with {fragment('--at {}', self.earlier.at)} to see the differences",
             )
 
     def _require_nothing_added(self, plan: Plan) -> None:
         left = [addition for addition in plan.added if not addition.is_gone]
         if left and (not plan.is_chosen or self.prunes or plan.helm_advice):
-            way = "the report says why each one stays" if self.prunes else "keep them, or delete them with --prune"
+            way = (
+                "see the report for the reason that each object was kept"
+                if self.prunes
+                else "keep them, or delete them with --prune"
+            )
             raise errors.RestoreConflict(
-                f"{counted(len(left), 'object was', 'objects were')} added since the backup",
+                f"{counted(len(left), 'object was', 'objects were')} added after the backup was taken",
                 why=", ".join(map(_name, left[:_MOST_NAMED])),
                 next_step="\n".join(plan.helm_advice) or way,
             )
         if self.prunes and plan.unlisted:
             raise errors.RestoreConflict(
-                "some types could not be searched for added objects",
+                "some resource types could not be checked for added objects",
                 why=", ".join(plan.unlisted[:_MOST_NAMED]),
-                next_step="run the same command again when these types can be listed, or leave them out with --exclude TYPE",
+                next_step="rerun the command when these types can be listed, or skip them with --exclude TYPE",
             )
 
     def _remedy(self, step: Step) -> str:
@@ -105,13 +110,17 @@ class ResultCheck:
         if step.cause is Cause.REFUSAL:
             return _by_patching(step)
         if step.cause is Cause.SCALE_DOWN:
-            return "keep the present number of replicas with --patch, or scale the StatefulSet down yourself first"
+            return "keep the current replica count with --patch, or scale down the StatefulSet manually first"
         if step.cause is Cause.EXCLUSION:
-            return "remove that --exclude, create the missing object yourself, or exclude the objects that need it too"
+            return (
+                "remove that --exclude option, create the missing object manually, or also exclude the objects that "
+                "depend on it"
+            )
         if step.left is Left.NOT_READ:
             return (
-                "add --encryption-config FILE if the object is encrypted. To restore the others without this type, add "
-                f"{fragment('--exclude {}', step.identity.group_resource)}; operators then make new ones"
+                "if the object is encrypted, add --encryption-config FILE. To restore the other objects without this "
+                f"type, add {fragment('--exclude {}', step.identity.group_resource)}; their operators will then "
+                "create new objects of this type"
             )
         if step.cause is Cause.OUTAGE:
             backend = failed_backend(self.api, step.problem, text(step.body or step.stored, "apiVersion"))
@@ -119,7 +128,7 @@ class ResultCheck:
         if step.is_awaited and step.cause is None:
             namespace = step.identity.namespace or "default"
             events = suggest(READ_ONLY, "kubectl get events -n {}", namespace)
-            return f"check that the controller runs, and look for its errors with `{events}`; then run the same command again"
+            return f"check that the controller is running and look for errors with `{events}`, then rerun the command"
         return ""
 
 
@@ -136,11 +145,11 @@ def _require_no_conflicts(plan: Plan, remedies: Remedies, offered: frozenset[Ste
     if replaceable := [step for step in others if not step.fixed_fields]:
         first = _name(replaceable[0])
         kind = replaceable[0].identity.group_resource
-        all_of_kind = f", or {fragment('--overwrite {}', kind)} to replace all of this type"
+        all_of_kind = f", or {fragment('--overwrite {}', kind)} to replace all objects of this type"
         ways.append(
-            f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
+            f"use --dry-run to see the differences; add {fragment('--overwrite {}', first)} to replace {first}"
             + (all_of_kind if len(replaceable) > 1 and not has_patches else "")  # it would patch the healthy ones too
-            + ("; an object that you overwrite gets the patches too" if has_patches else "")
+            + ("; patches are also applied to overwritten objects" if has_patches else "")
         )
     if fixed := [step for step in others if step.fixed_fields]:
         ways.append(fixed[0].remedy or _by_patching(fixed[0]))
@@ -151,7 +160,7 @@ def _require_no_conflicts(plan: Plan, remedies: Remedies, offered: frozenset[Ste
         ways.append(f"first {obstacle.caution}; then add {option}")
     source = "patched backup" if all(step.is_patched for step in conflicts) else "backup"
     raise errors.RestoreConflict(
-        f"existing objects differ from the {source}, and were not replaced ({len(conflicts)} in all)",
+        f"existing objects differ from the {source} and were not replaced ({len(conflicts)} in total)",
         why=_names(conflicts),
         next_step=_lines(*ways, by_replacing(plan)),
     )
@@ -178,7 +187,7 @@ def _lines(*sentences: str) -> str:
 
 def _by_patching(step: Step) -> str:
     """The ways around an object whose values the server or a webhook does not accept."""
-    way = f"change what the cluster does not accept in {_name(step)} with --patch FILE"
+    way = f"use --patch FILE to change the fields of {_name(step)} that the cluster rejects"
     if step.identity.kind == "Namespace":
         return way
-    return f"{way}, or leave the object out with {fragment('--exclude {}', _name(step))}"
+    return f"{way}, or skip the object with {fragment('--exclude {}', _name(step))}"

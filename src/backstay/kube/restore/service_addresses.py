@@ -21,7 +21,7 @@ class Taken(NamedTuple):
     is_requested: bool
 
     def __str__(self) -> str:
-        return f"{self.field} {self.value} belongs to {self.holder}"
+        return f"{self.field} {self.value} is in use by {self.holder}"
 
 
 class AddressChange(NamedTuple):

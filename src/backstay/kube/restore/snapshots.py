@@ -22,8 +22,8 @@ from backstay.kube.volume_snapshots import (
     snapshot_named_by,
 )
 
-NEVER_TAKEN = "the backup was made before the storage had taken this snapshot"
-NOT_RETAINED = "its deletionPolicy is Delete, so the storage is told to delete the snapshot with its VolumeSnapshot"
+NEVER_TAKEN = "the backup was taken before the storage backend had created this snapshot"
+NOT_RETAINED = "its deletionPolicy is Delete, so the storage snapshot is deleted along with its VolumeSnapshot"
 
 
 class Binding(NamedTuple):
@@ -59,12 +59,12 @@ def bind(
         if is_pre_provisioned(content) and is_own(content) and is_safe and not is_terminating(content):
             return Binding(each)
     if first is None:
-        gone = f"neither the cluster nor the backup has its VolumeSnapshotContent {name}"
+        gone = f"its VolumeSnapshotContent {name} does not exist in the cluster or in the backup"
         return Binding(why=gone) if stored is None else Binding(name, is_missing=True)
     if not handle:
         return Binding(why=NEVER_TAKEN)
     if not is_own(first) or present[second] is not None:
-        return Binding(why=f"its VolumeSnapshotContent {name} belongs to another snapshot now")
+        return Binding(why=f"its VolumeSnapshotContent {name} now belongs to a different snapshot")
     if not is_retained(first):
         return Binding(why=f"its VolumeSnapshotContent {name} is not retained: {NOT_RETAINED}")
     marks = {part: value for part, value in mapping(first, "metadata").items() if part in ("labels", "annotations")}
@@ -76,5 +76,5 @@ def why_unbound(snapshot: JsonObject, content: JsonObject | None) -> str:
     if content is None or is_terminating(content):
         return f"its VolumeSnapshotContent {content_name(snapshot)} is missing"
     if text(content, "spec", "volumeSnapshotRef", "uid") not in ("", text(snapshot, "metadata", "uid")):
-        return f"its VolumeSnapshotContent {content_name(snapshot)} is bound to another snapshot"
+        return f"its VolumeSnapshotContent {content_name(snapshot)} is bound to a different snapshot"
     return text(snapshot, "status", "error", "message")

@@ -82,9 +82,9 @@ class StepPatches:
         )
         if not step.patched_fields and (unsent := [change.path for change in changes if change.after is not MISSING]):
             raise errors.PatchInvalid(
-                f"a patch of {identity} sets only fields that are not restored",
+                f"a patch for {identity} only sets fields that are not restored",
                 why=", ".join(unsent),
-                next_step="remove the patch, or narrow its target",
+                next_step="remove the patch or narrow its target",
             )
 
 

@@ -33,9 +33,9 @@ from backstay.kube.volume_snapshots import (
 )
 
 _VOLUMES = "persistentvolumes"
-_TRY_LATER_BACKUP = "restore it from a later backup, or leave it out with --exclude"
+_TRY_LATER_BACKUP = "restore it from a later backup, or skip it with --exclude"
 _BIND_BY_HAND = (
-    "if the storage still has it, create a VolumeSnapshotContent with its handle; or leave it out with --exclude"
+    "if the storage snapshot still exists, create a VolumeSnapshotContent with its handle; or skip it with --exclude"
 )
 
 
@@ -81,7 +81,9 @@ class StorageSteps:
         if (retained := with_policy_retain(step.stored)) != step.stored:
             step.unretained = name_of(step.identity) if deletes_data(step.stored) else ""
             step.stored = retained
-            step.adaptation = "it gets the policy Retain, because the other cluster has an object for the same data"
+            step.adaptation = (
+                "its policy is set to Retain because an object in the other cluster refers to the same data"
+            )
 
     def keep_retained(self, step: Step) -> None:
         """Leave the policy Retain to a volume or a content that has it now.
@@ -90,15 +92,15 @@ class StorageSteps:
         """
         if self._would_end_retention(step):
             step.stored = with_policy_retain(step.stored)
-            step.adaptation = "it keeps the policy Retain, because the policy of the backup could delete its data"
+            step.adaptation = "its policy remains Retain because the backed-up policy could delete its data"
 
     def require_retention(self, step: Step) -> None:
         """Raise `PatchInvalid` if a patch undoes `keep_retained`."""
         if step.is_patched and self._would_end_retention(step):
             raise errors.PatchInvalid(
-                f"a patch takes the policy Retain from {name_of(step.identity)}",
+                f"a patch removes the Retain policy from {name_of(step.identity)}",
                 why="Kubernetes could then delete its data",
-                next_step="remove the patch, or narrow its target. If the data may go, change the policy yourself",
+                next_step="remove the patch or narrow its target. If the data is no longer needed, change the policy manually",
             )
 
     def _would_end_retention(self, step: Step) -> bool:
@@ -162,7 +164,7 @@ class StorageSteps:
             claim.fields = ()
         elif text(claim.living, "metadata", "uid") != text(claim.stored, "metadata", "uid"):
             claim.action = Action.FINISH
-            claim.why = "it was created again, and waits for a volume"
+            claim.why = "it was recreated and is waiting for a volume"
             claim.fate = self.volumes.doubt_about(old) or Fate.KEPT
             claim.volume = old
 
@@ -172,11 +174,11 @@ class StorageSteps:
         if resource == "persistentvolumeclaims":
             return ""
         if resource == _VOLUMES and not step.held and (other := self.volumes.with_disk_of(step.identity.name)):
-            step.remedy = "use that volume: a disk with two volumes could be mounted twice"
-            return f"the cluster has its disk as the volume {text(other, 'metadata', 'name')}"
+            step.remedy = "use that volume, because a disk with two PersistentVolumes could be mounted twice"
+            return f"its disk already exists in the cluster as the volume {text(other, 'metadata', 'name')}"
         if resource in OF_GROUPS:
-            step.remedy = "bind it to its content by hand, as a pre-provisioned group snapshot"
-            step.problem = "a restored group snapshot would be taken anew"
+            step.remedy = "bind it to its content manually as a pre-provisioned group snapshot"
+            step.problem = "restoring a group snapshot would take a new snapshot"
         elif resource == CONTENTS:
             step.problem = self._check_content(step)
         elif resource == SNAPSHOTS:
@@ -190,7 +192,7 @@ class StorageSteps:
         claim = Reference("", "PersistentVolumeClaim", *(claim_named_by(step.stored) or ("", "")))
         if claim not in planned and self._stored(claim) is not None and self._living.referred(claim) is None:
             step.problem = (
-                "its policy is Delete and its claim is gone, so the storage was told to delete the data; "
+                "its reclaim policy is Delete and its PVC no longer exists, so deletion of the data has been requested; "
                 + where_data_may_lie(step.stored)
             )
 
@@ -228,7 +230,9 @@ class StorageSteps:
                 resource="volumesnapshotcontents", kind=reference.kind, namespace="", name=binding.content
             )
             second = Step(identity, Action.CREATE, stored=binding.second, was_missing=True, is_dependency=True)
-            second.adaptation = f"it has the handle of {reference.name}, which no new VolumeSnapshot can use"
+            second.adaptation = (
+                f"it reuses the handle of {reference.name}, which cannot be bound to a new VolumeSnapshot"
+            )
             self.second_contents.append(second)
         step.body["spec"] = {**mapping(step.body, "spec"), "source": {"volumeSnapshotContentName": binding.content}}
         step.fate = Fate.SNAPSHOT
@@ -239,7 +243,7 @@ class StorageSteps:
         naming = self._remedies.by_naming(*identities)
         if self._is_other_cluster:
             return advice("once the old cluster no longer uses it, add --with-volumes, or {}", naming)
-        return advice("if the storage still has it, {}", naming)
+        return advice("if it still exists in the storage backend, {}", naming)
 
     def _is_excluded(self, name: str) -> bool:
         found = self._stored(_volume(name))

@@ -36,7 +36,7 @@ def report_if_stuck(step: Step, living: Living) -> None:
         else:
             continue
         if user is not None:
-            step.problem = f"{STILL_THERE}, and {finalizer} keeps it as long as {user} exists"
+            step.problem = f"{STILL_THERE}, and {finalizer} blocks the deletion as long as {user} exists"
             step.cause = Cause.IN_USE
 
 

@@ -59,7 +59,7 @@ def wait_until_gone(
 def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors.BackstayError:
     if (backend := failed_backend(api, said)) is not None:
         return errors.NamespaceEnding(
-            f"the namespace {name} is still being deleted, because {backend.title} does not answer",
+            f"the namespace {name} is still being deleted because {backend.title} is not responding",
             why=said,
             next_step=backend_remedy(api, backend),
         )
@@ -71,15 +71,15 @@ def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors
         return errors.NamespaceEnding(
             f"the namespace {name} is still being deleted",
             why=said,
-            next_step="find out what the deletion waits for with "
-            f"`{suggest(READ_ONLY, 'kubectl get namespace {} -o yaml', name)}`; when the namespace is gone, "
-            "run the same command again",
+            next_step="find out what is blocking the deletion with "
+            f"`{suggest(READ_ONLY, 'kubectl get namespace {} -o yaml', name)}`, and rerun the command once the "
+            "namespace has been deleted",
         )
     objects = [f"{object_name} ({finalizers})" for object_name, finalizers in held.items()]
     more = f" and {len(held) - _MOST_NAMED} more" if len(held) > _MOST_NAMED else ""
     return errors.NamespaceEnding(
         f"the namespace {name} is still being deleted",
-        why=f"finalizers keep these objects: {', '.join(objects[:_MOST_NAMED])}{more}",
+        why=f"these objects are blocked by finalizers: {', '.join(objects[:_MOST_NAMED])}{more}",
     )
 
 

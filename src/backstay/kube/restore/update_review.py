@@ -57,7 +57,9 @@ class UpdateReview:
         living, endpoint = step.living or {}, self._living.endpoint(step)
         request = result = replacement(step.identity, step.body, living)
         if step.action is Action.OVERWRITE and (claims := deleted_claims(step, request)):
-            step.problem = step.refusal = f"with fewer replicas, Kubernetes deletes {', '.join(claims)} and the data"
+            step.problem = step.refusal = (
+                f"reducing the replica count would cause Kubernetes to delete {', '.join(claims)}, including the data"
+            )
             step.action, step.is_expected, step.cause = Action.CONFLICT, False, Cause.SCALE_DOWN
             step.fixed_fields = tuple(field for field in step.fields if field.path == "spec.replicas")
             return
@@ -97,7 +99,7 @@ class UpdateReview:
         refused = tuple(dict.fromkeys(filter(None, causes)))
         step.fields = step.fixed_fields = _refused_first(step.fields, refused)
         step.action, step.is_expected = Action.CONFLICT, False
-        step.refusal = f"the server refuses to update {', '.join(refused)}" if refused else answer.message
+        step.refusal = f"the API server rejects updates to {', '.join(refused)}" if refused else answer.message
 
     def _differences(self, step: Step, wanted: JsonObject, found: JsonObject) -> tuple[FieldChange, ...]:
         is_patched = step.is_patched and wanted is step.stored

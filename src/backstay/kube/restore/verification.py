@@ -117,7 +117,7 @@ class Verification:
             step.problem = f"it is being deleted; {deletion}"
             return False
         if found is None:
-            step.problem = "somebody or a controller deleted the object again"
+            step.problem = "the object was deleted again by a user or a controller"
             return False
         is_replaced = text(step.living, "metadata", "uid") not in ("", text(found, "metadata", "uid"))
         step.living = found
@@ -143,7 +143,7 @@ class Verification:
                 step.problem, step.cause = failure.why, Cause.OUTAGE
             return []
         for step in lacking:
-            step.problem = f"{step.workload or 'its controller'} has not created it again"
+            step.problem = f"{step.workload or 'its controller'} has not recreated it"
         return [step for step in lacking if step.creator is Creator.CONTROLLER]
 
     def _link(self, step: Step) -> str:
@@ -153,7 +153,7 @@ class Verification:
                 self._writer.patch(step, patch)
                 self._has_linked = True
         except WriteFailure as problem:
-            return f"it is not connected with its owner or claim: {problem}"
+            return f"it could not be linked to its owner or PVC: {problem}"
         step.is_done |= step.lacks_only_links
         return ""
 
@@ -176,19 +176,23 @@ def defect(step: Step, found: JsonObject, look_up: LookUp, *, is_other_cluster: 
         )
     if resource == "persistentvolumeclaims":
         if step.volume not in ("", text(found, "spec", "volumeName")):
-            return f"the claim is not bound to the volume {step.volume}"
-        return _unbound(stored, found, "the claim")
+            return f"the PVC is not bound to the volume {step.volume}"
+        return _unbound(stored, found, "the PVC")
     if resource == SNAPSHOTS and step.is_created:
         return why_unbound(found, look_up(content_reference(content_name(found))))
     if resource == "persistentvolumes":
-        return _unbound(stored, claim_of(found, look_up), f"its claim {text(found, 'spec', 'claimRef', 'name')}")
+        return _unbound(stored, claim_of(found, look_up), f"its PVC {text(found, 'spec', 'claimRef', 'name')}")
     if resource == "services":
         if text(stored, "spec", "clusterIP") and not text(found, "spec", "clusterIP") and not is_other_cluster:
-            return "the Service has no cluster address"
+            return "the Service has no cluster IP"
         had, has = (mappings(service, "status", "loadBalancer", "ingress") for service in (stored, found))
         return "its load balancer has no address" if had and not has and not is_other_cluster else ""
     if resource == "secrets" and text(stored, "type") == "kubernetes.io/service-account-token":
-        return "it has no token" if "token" in mapping(stored, "data") and "token" not in mapping(found, "data") else ""
+        return (
+            "it does not contain a token"
+            if "token" in mapping(stored, "data") and "token" not in mapping(found, "data")
+            else ""
+        )
     return ""
 
 
@@ -197,4 +201,4 @@ def _unbound(stored: JsonObject, claim: JsonObject | None, subject: str) -> str:
     phase = text(claim, "status", "phase")
     if text(stored, "status", "phase") != "Bound" or not text(claim, "spec", "volumeName") or phase == "Bound":
         return ""
-    return f"{subject} is {phase or 'not bound'}, but was bound"
+    return f"{subject} is {phase or 'not bound'}, but was bound in the backup"

@@ -26,7 +26,7 @@ def retain_volume(api: ApiServer, name: str) -> bool:
             return False
         if patch_version(api, f"{_VOLUMES}/{name}", volume, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}}):
             return True
-    raise NotYet(f"other clients keep changing the volume {name}")
+    raise NotYet(f"other clients keep modifying the volume {name}")
 
 
 def reserve_volume(api: ApiServer, name: str, claim: Identity) -> bool:
@@ -40,7 +40,7 @@ def reserve_volume(api: ApiServer, name: str, claim: Identity) -> bool:
         holder = {"namespace": claim.namespace, "name": claim.name, "uid": None, "resourceVersion": None}
         if patch_version(api, f"{_VOLUMES}/{name}", volume, {"spec": {"claimRef": holder}}):
             return not is_terminating(volume)
-    raise NotYet(f"other clients keep changing the volume {name}")
+    raise NotYet(f"other clients keep modifying the volume {name}")
 
 
 def patch_version(api: ApiServer, path: str, version: JsonObject, patch: JsonObject) -> bool:
@@ -61,12 +61,12 @@ def _is_reserved(api: ApiServer, volume: JsonObject, claim: Identity) -> bool:
     if (holder := claim_named_by(volume)) is None:
         return False
     if holder != (claim.namespace, claim.name):
-        raise Refused(f"the claim {'/'.join(holder)} has its volume {name} now")
+        raise Refused(f"its volume {name} is now bound to the PVC {'/'.join(holder)}")
     present = api.get(f"/api/v1/namespaces/{claim.namespace}/persistentvolumeclaims/{claim.name}")
     if uid in ("", text(present, "metadata", "uid")):
         return True
     if loses_data(volume):
-        raise Refused(f"the reclaim policy has told the storage to delete its volume {name}")
+        raise Refused(f"the reclaim policy has triggered the deletion of its volume {name}")
     if text(volume, "status", "phase") == "Bound":
-        raise NotYet(f"its volume {name} is not released from the deleted claim yet")
+        raise NotYet(f"its volume {name} has not yet been released from the deleted PVC")
     return False

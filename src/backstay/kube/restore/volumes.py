@@ -28,31 +28,43 @@ class Data(Enum):
 class Fate(Enum):
     """What happens to the data of a claim or a snapshot. The names are part of the JSON output."""
 
-    KEPT = Data.OLD, "gets its old data back"
-    FOUND_AGAIN = Data.OLD, "gets its old data back if the storage still has the disk; its volume is created again"
+    KEPT = Data.OLD, "recovers its original data"
+    FOUND_AGAIN = Data.OLD, "recovers its original data if the disk still exists; its volume is recreated"
     BROUGHT = (
         Data.OLD,
-        "gets its old data back if the storage still has the disk; its volume comes from the other cluster",
+        "recovers its original data if the disk still exists; its volume is taken over from the other cluster",
     )
-    SNAPSHOT = Data.OLD, "stands for its old snapshot on the storage again"
-    DELETED = Data.EMPTY, "the reclaim policy has told the storage to delete its old disk"
-    TAKEN = Data.EMPTY, "another claim has its volume now"
-    REPLACED = Data.EMPTY, "the volume of that name has another disk now"
-    UNKNOWN = Data.EMPTY, "neither the cluster nor the backup has its volume"
-    ELSEWHERE = Data.EMPTY, "its volume belongs to another cluster; --with-volumes brings it along"
+    SNAPSHOT = Data.OLD, "is rebound to its original storage snapshot"
+    DELETED = Data.EMPTY, "the reclaim policy has triggered the deletion of its original disk"
+    TAKEN = Data.EMPTY, "its volume is now bound to a different PVC"
+    REPLACED = Data.EMPTY, "the volume with that name now uses a different disk"
+    UNKNOWN = Data.EMPTY, "its volume does not exist in the cluster or in the backup"
+    ELSEWHERE = Data.EMPTY, "its volume belongs to another cluster; add --with-volumes to include it"
     EXCLUDED = Data.EMPTY, "its volume is excluded"
-    ENDING = Data.EMPTY, "its volume was being deleted, and is restored only if you name it"
-    PATCHED = Data.EMPTY, "the patch separates it from its volume"
-    COPY = Data.EMPTY, "a copy gets a new volume"
-    DELETING = Data.UNKNOWN, "it does not get its old disk, which the reclaim policy deletes; the volume still exists"
-    ON_A_NODE = Data.UNKNOWN, "its disk is a path on a node, and has the old data only if this cluster has that node"
-    OTHER_ATTRIBUTES = Data.UNKNOWN, "its volume has the old handle, but other volumeAttributes than in the backup"
-    DOUBTFUL = Data.UNKNOWN, "it gets its old volume, but the reclaim policy may have deleted the data"
-    REDIRECTED = Data.UNKNOWN, "a patch gives it another volume or disk"
-    ANY_VOLUME = Data.UNKNOWN, "it does not get its old disk, and Kubernetes may bind it to a volume that exists"
-    FILLED = Data.UNKNOWN, "it does not get its old disk, and the new one is filled from its dataSource"
-    OTHER_VOLUME = Data.UNKNOWN, "it exists, and has another disk than in the backup"
-    NO_VOLUME = Data.UNKNOWN, "it exists, and the volume that it names is missing"
+    ENDING = Data.EMPTY, "its volume was being deleted and is restored only if you specify it"
+    PATCHED = Data.EMPTY, "the patch unbinds it from its volume"
+    COPY = Data.EMPTY, "a copied PVC gets a new volume"
+    DELETING = (
+        Data.UNKNOWN,
+        "it is not rebound to its original disk, which the reclaim policy deletes; the volume still exists",
+    )
+    ON_A_NODE = (
+        Data.UNKNOWN,
+        "its disk is a local path on a node, so the original data is only available if that node is part of this cluster",
+    )
+    OTHER_ATTRIBUTES = (
+        Data.UNKNOWN,
+        "its volume has the original handle, but its volumeAttributes differ from the backup",
+    )
+    DOUBTFUL = Data.UNKNOWN, "it is rebound to its original volume, but the reclaim policy may have deleted the data"
+    REDIRECTED = Data.UNKNOWN, "a patch assigns it a different volume or disk"
+    ANY_VOLUME = (
+        Data.UNKNOWN,
+        "it is not rebound to its original disk, and Kubernetes may bind it to an existing volume",
+    )
+    FILLED = Data.UNKNOWN, "it is not rebound to its original disk, and the new disk is populated from its dataSource"
+    OTHER_VOLUME = Data.UNKNOWN, "it exists but uses a different disk than in the backup"
+    NO_VOLUME = Data.UNKNOWN, "it exists, but the volume that it refers to is missing"
 
     def __init__(self, data: Data, words: str) -> None:
         self.data = data

@@ -35,12 +35,16 @@ class WithheldAccess:
         if reference in self._named:
             return False
         if reference in self._revoked and not is_needed:
-            self._reasons[obj.identity] = "deleted before the incident, so this access may have been revoked on purpose"
+            self._reasons[obj.identity] = (
+                "deleted before the incident, so this access may have been revoked intentionally"
+            )
             return True
         if requires_name(obj.identity) and reference not in self._selected:
             living = self._living.referred(reference)
             if is_gone(living) or drift(obj.identity, obj.json or {}, living or {}, self._context):
-                self._reasons[obj.identity] = "outside the selection, this kind is restored only by name"
+                self._reasons[obj.identity] = (
+                    "outside the selection, objects of this kind are restored only if specified by name"
+                )
                 return True
         return False
 

@@ -41,20 +41,20 @@ lazy from backstay.kube.release import Release
     "--target-version",
     default="",
     metavar="1.38",
-    help="Check whether this release of Kubernetes can read the objects. The default is the release that wrote them.",
+    help="Check whether this Kubernetes version can read the objects. Default: the version that wrote them.",
 )
-@click.option("--no-past", is_flag=True, help="Check only the newest revision of each object.")
+@click.option("--no-past", is_flag=True, help="Check only the latest revision of each object.")
 @click.option(
     "--remedy", type=click.Path(path_type=Path), metavar="FILE",
-    help="Write an EncryptionConfiguration with a new key, and print the steps to use it.",
+    help="Generate an EncryptionConfiguration with a new key and print the steps for applying it.",
 )  # fmt: skip
 @click.option(
     "--provider", type=click.Choice(["secretbox", "aesgcm", "aescbc"]), default="secretbox", show_default=True,
-    help="The encryption provider in the file of --remedy.",
+    help="The encryption provider to use in the --remedy file.",
 )  # fmt: skip
 @click.option(
     "--resource", "resources", multiple=True, metavar="TYPE", default=("secrets",), show_default=True,
-    help="A resource that the file of --remedy encrypts; may be repeated.",
+    help="A resource to encrypt in the --remedy file; may be repeated.",
 )  # fmt: skip
 @source_argument()
 def command(
@@ -68,12 +68,14 @@ def command(
     resources: tuple[str, ...],
     kube: KubeSettings,
 ) -> int | None:
-    """Check SOURCE for unencrypted Secrets, outdated API versions, objects whose owner is missing, keys of other programs,
-    objects stored under a wrong key, and expiring certificates.
+    """Check SOURCE for unencrypted Secrets, outdated API versions and other problems.
 
-    Older revisions are checked too, because anybody with a snapshot can read them. The exit status is 4 for errors and 3 for
-    warnings. --remedy does not change the cluster: it only writes a new EncryptionConfiguration. If the API server already has such
-    a file, give it with --encryption-config, so that the new file keeps the old keys.
+    The audit also reports objects whose owner is missing, keys written by other applications, objects stored under the wrong
+    key and expiring certificates. Older revisions are checked as well, because anyone with a snapshot can read them. The exit
+    status is 4 for errors and 3 for warnings.
+
+    --remedy only writes a new EncryptionConfiguration and does not change the cluster. If the API server already uses an
+    EncryptionConfiguration, specify it with --encryption-config so that the new file keeps the existing keys.
     """
     now = call.now()
     with kube.open(source, call.reporting) as objects:
@@ -93,7 +95,7 @@ def command(
             "target": str(target),
             "findings": findings_plain(findings),
         },
-        lambda: findings_table(findings) or f"nothing found at revision {revision}, for Kubernetes {target}",
+        lambda: findings_table(findings) or f"no problems found at revision {revision} for Kubernetes {target}",
     )
     return exit_status(findings)
 
@@ -113,7 +115,7 @@ def _remedy(
     refuse_lost_keys(objects, read_configuration(made.configuration, str(file)))
     if file_status.exists(file):
         raise errors.TargetExists(
-            f"`{file}` already exists", where="--remedy", next_step="give --remedy the name of a new file"
+            f"`{file}` already exists", where="--remedy", next_step="specify a new file name for --remedy"
         )
     require_outside_git(file, "--remedy")
     if not call.dry_run:
@@ -122,7 +124,7 @@ def _remedy(
     written = (
         f"would be written to {file}"
         if call.dry_run
-        else f"is in {file}, which contains the new encryption key: let only root read this file"
+        else f"was written to {file}. It contains the new encryption key, so make sure that only root can read it"
     )
     call.show(
         {"file": str(file), "written": not call.dry_run, "steps": list(made.steps)},

@@ -31,7 +31,7 @@ def caller_of(call: Call) -> Caller:
 def _choose(question: str, answers: Sequence[str]) -> int:
     numbered = [f"  {number}. {answer}" for number, answer in enumerate(answers, 1)]
     click.echo("\n".join([f"{question[0].upper()}{question[1:]}:", *numbered]), err=True)
-    number: int = click.prompt("Which one", type=click.IntRange(1, len(answers)), err=True)
+    number: int = click.prompt("Select one", type=click.IntRange(1, len(answers)), err=True)
     return number - 1
 
 

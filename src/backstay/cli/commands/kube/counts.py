@@ -38,13 +38,13 @@ class Count(NamedTuple):
     """
 )
 @kube_options
-@click.option("--namespace", "-n", help="Only objects of this namespace.")
+@click.option("--namespace", "-n", help="Include only objects in this namespace.")
 @source_argument()
 def counts(call: Call, *, source: str, namespace: str | None, kube: KubeSettings) -> None:
-    """Count the objects in SOURCE by kind, in categories.
+    """Count the objects in SOURCE by kind and category.
 
-    The categories are workloads, services, configuration, storage, RBAC, cluster, events and custom. `other` counts keys
-    without a Kubernetes object, such as the internal keys of API servers.
+    The categories are workloads, services, configuration, storage, RBAC, cluster, events and custom. `other` counts etcd keys
+    that do not contain a Kubernetes object, such as the API server's internal keys.
     """
     with kube.open(source, call.reporting) as objects:
         with call.reporting.waiting("counting"):

@@ -56,39 +56,43 @@ class DiffFormat(Enum):
     prints=False,
 )
 @kube_options
-@click.option("--namespace", "-n", help="Only objects of this namespace.")
+@click.option("--namespace", "-n", help="Include only objects in this namespace.")
 @click.option(
     "--at-a",
     default=None,
     metavar="BACKUP",
-    help="Read this backup of A. If A is not a repository, give a revision number.",
+    help="The backup to read from A, or a revision number if A is not a repository.",
 )
 @click.option(
     "--at-b",
     default=None,
     metavar="BACKUP",
-    help="Read this backup of B. If B is not a repository, give a revision number.",
+    help="The backup to read from B, or a revision number if B is not a repository.",
 )
-@click.option("--from", "first", type=click.IntRange(min=1), help="The older revision, to compare two revisions of A.")
+@click.option(
+    "--from", "first", type=click.IntRange(min=1), help="The older revision when comparing two revisions of A."
+)
 @click.option(
     "--to",
     "last",
     type=click.IntRange(min=1),
-    help="The newer revision, to compare two revisions of A. Default: the latest.",
+    help="The newer revision when comparing two revisions of A. Default: the latest.",
 )
 @click.option(
     "--ignore-noise",
     is_flag=True,
-    help="Leave out what changes all the time, such as status, managedFields, events and heartbeats.",
+    help="Ignore frequently changing data, such as status, managedFields, events and heartbeats.",
 )
 @click.option(
-    "--show-managed-fields", is_flag=True, help="Show metadata.managedFields too; JSON and YAML always have them."
+    "--show-managed-fields",
+    is_flag=True,
+    help="Show metadata.managedFields, which JSON and YAML output always include.",
 )
-@click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
+@click.option("--show-secrets", is_flag=True, help="Show Secret values.")
 @click.option("--exit-code", is_flag=True, help="Exit with status 1 if there are differences.")
 @click.option(
     "--output", "-o", "output", type=click.Choice([form.value for form in DiffFormat]), default=DiffFormat.TABLE.value,
-    show_default=True, help="`patch` is a unified diff of YAML.",
+    show_default=True, help="The output format; `patch` is a unified diff of the YAML.",
 )  # fmt: skip
 @click.argument("words", metavar="[A [B]] [TYPE | TYPE/NAME]...", nargs=-1)
 def diff(
@@ -109,13 +113,14 @@ def diff(
 ) -> int | None:
     """Show which objects were created, deleted, changed or recreated between A and B, and which fields differ.
 
-    With a backstay.toml and no source, the latest backup is compared with the running etcd, and --at selects another older side.
+    If you have a backstay.toml and do not specify a source, the latest backup is compared with the running etcd. Use --at to
+    compare from a different point in time.
 
-    A and B can be a snapshot file, a data directory, a repository or `live`. With --from or --to, one source is compared with
-    itself at another revision. Values of Secrets are hidden unless you add --show-secrets, but differences are reported. The exit
-    status is 3 if no object in either source matches the types and namespace that you gave.
+    A and B can each be a snapshot file, a data directory, a repository or `live`. Use --from or --to to compare two revisions
+    of a single source. Changes to Secrets are reported, but their values are hidden unless you add --show-secrets. The exit
+    status is 3 if neither source contains any objects that match the specified types and namespace.
 
-    To see what an accident has deleted or changed, use `backstay kube lost`.
+    To see what was deleted or changed in an incident, use `backstay kube lost`.
     """
     is_one = first is not None or last is not None
     if _lacks_source(words, kube):
@@ -125,8 +130,8 @@ def diff(
         words = (older, *words) if is_one else (older, LIVE, *words)
     if len(words) < (1 if is_one else 2):
         raise errors.Usage(
-            "the command needs two sources to compare",
-            next_step="add a source to compare with, such as `live`, or compare two revisions of one source with --from REVISION",
+            "two sources are required for a comparison",
+            next_step="add a second source, such as `live`, or compare two revisions of one source with --from REVISION",
         )
     types = words[1 if is_one else 2 :]
     form = DiffFormat(output)

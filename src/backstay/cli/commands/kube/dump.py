@@ -40,17 +40,18 @@ _LINES_AT_ONCE = 50
     prints=False,
 )
 @kube_options
-@click.option("--namespace", "-n", help="Only objects of this namespace.")
-@click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
+@click.option("--namespace", "-n", help="Include only objects in this namespace.")
+@click.option("--show-secrets", is_flag=True, help="Show Secret values.")
 @source_argument(before_type=True)
 @click.argument("resource", required=False, metavar="[RESOURCE]")
 def command(
     call: Call, *, source: str, resource: str | None, namespace: str | None, show_secrets: bool, kube: KubeSettings
 ) -> None:
-    """Print every key of SOURCE with its decoded object, one line of JSON each, in the order of keys.
+    """Print every key in SOURCE with its decoded object as JSON Lines, in key order.
 
-    The field `json` of each line has the object as the API server returns it. It is null if the value is not an object, or cannot
-    be decrypted; the field `problem` has the reason. Values of Secrets are hidden unless you add --show-secrets.
+    The `json` field contains the object as the API server would return it. If the value is not an object or cannot be
+    decrypted, `json` is null and the `problem` field gives the reason. Secret values are hidden unless you add
+    --show-secrets.
     """
     encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
     count = problems = read_bytes = 0
@@ -81,7 +82,7 @@ def command(
             warn_if_absent([objects], [choice.resource] if choice.resource else [], namespace, call.reporting)
     if problems:
         call.reporting.warn(
-            f"keys that could not be decoded completely: {problems}; for the reason, see the field `problem` in the output",
+            f"keys that could not be fully decoded: {problems}; see the `problem` field in the output for details",
             count=problems,
         )
 

@@ -11,7 +11,7 @@ exclude_option = click.option(
     "--exclude",
     multiple=True,
     metavar="TYPE[/NAME]",
-    help="Leave out a type, an object, or namespace/NAME with its objects; may be repeated.",
+    help="Skip a resource type, an object, or a namespace and its contents (namespace/NAME); may be repeated.",
 )
 patch_option = click.option(
     "--patch",
@@ -19,7 +19,8 @@ patch_option = click.option(
     multiple=True,
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="Change objects with the JSON patches or merge patches in this file, written like kustomize's `patches`.",
+    help="Modify objects with the JSON patches or merge patches in this file, which uses the format of kustomize's "
+    "`patches` field.",
 )
 
 

@@ -45,7 +45,7 @@ lazy from backstay.kube.resources import is_of_kubernetes
 
 _STREAM = "-"
 _NAMED = 10
-_FREE_VOLUME = "; a volume goes to its new claim when you remove the uid from its spec.claimRef, and keeps its data"
+_FREE_VOLUME = "; to bind a volume to its new PVC and keep its data, remove the uid from its spec.claimRef"
 _LONGEST = 220
 """A longer file name is shortened to this number of characters and a hash, because file systems allow only 255 bytes."""
 
@@ -63,24 +63,24 @@ _LONGEST = 220
     prints=False,
 )
 @kube_options
-@click.option("--namespace", "-n", help="Only this Namespace and its objects.")
+@click.option("--namespace", "-n", help="Export only this namespace and its objects.")
 @click.option(
     "--missing-in",
     metavar="SOURCE",
-    help="Only objects that do not exist in this other source; usually `live`, the running cluster.",
+    help="Export only objects that do not exist in this second source, usually `live` (the running cluster).",
 )
 @exclude_option
 @patch_option
-@click.option("--show-secrets", is_flag=True, help="Export Secrets too.")
+@click.option("--show-secrets", is_flag=True, help="Include Secrets in the export.")
 @click.option(
     "--keep-addresses",
     is_flag=True,
-    help="Keep cluster IPs and node ports; use it only to apply the objects to the same cluster.",
+    help="Keep cluster IPs and node ports. Use only if you will apply the objects to the same cluster.",
 )
 @click.option(
     "--with-owned",
     is_flag=True,
-    help="Also export objects that a controller created. References to missing owners are removed.",
+    help="Also export objects created by controllers. References to missing owners are removed.",
 )
 @click.option(
     "--output",
@@ -88,7 +88,7 @@ _LONGEST = 220
     "output",
     required=True,
     metavar="DIR|-",
-    help="The directory to create, or `-` for the standard output.",
+    help="The directory to create, or `-` for standard output.",
 )
 @source_argument(before_type=True)
 @click.argument("words", metavar="[TYPE]... | TYPE/NAME... | KEY...", nargs=-1)
@@ -107,14 +107,14 @@ def command(
     output: str,
     kube: KubeSettings,
 ) -> int | None:
-    """Write the objects of SOURCE as YAML for `kubectl apply`, in the order of their dependencies.
+    """Export the objects in SOURCE as YAML for `kubectl apply`, in dependency order.
 
-    Objects that a cluster creates by itself are left out, unless you name them: Pods of workloads, events, leases,
-    tokens and the API server's default objects. stderr lists them with the reasons. CustomResourceDefinitions must exist before
-    their objects, so apply the output twice, or apply its directories one by one. The exit status is 3 if SOURCE has no objects of
-    the given types and namespace.
+    Objects that a cluster creates automatically are skipped unless you specify them: workload pods, events, leases, tokens
+    and the API server's default objects. Skipped objects are listed on stderr with the reason. CustomResourceDefinitions must
+    exist before their custom resources, so either apply the output twice or apply its directories one at a time. The exit
+    status is 3 if SOURCE does not contain any objects that match the specified types and namespace.
 
-    To bring deleted objects back into the same cluster, use `backstay kube restore`.
+    To restore deleted objects to the same cluster, use `backstay kube restore`.
     """
     patches = patches_of(patch_files)
     with kube.with_other(source, missing_in, call.reporting) as (objects, target):
@@ -143,8 +143,8 @@ def command(
             _stream(advice.watched(export))
             if advice.needs_stages:
                 call.reporting.warn(
-                    "the output has custom resources and their CustomResourceDefinitions: apply it twice, "
-                    "so that the definitions exist before the custom resources",
+                    "the output contains both custom resources and their CustomResourceDefinitions; apply it twice "
+                    "so that the CRDs exist before the custom resources are created",
                     code="apply-twice",
                 )
             advice.warn_of_plain_apply(call.reporting)
@@ -170,10 +170,10 @@ def _say_left_out(export: Export, reporting: Reporting, *, names_all: bool) -> N
     for why, number in export.left.most_common():
         names = export.names[why] if names_all or not why.comes_back or why in (Left.OVER, Left.DATA) else []
         more = f" and {number - len(names)} more" if number > len(names) else ""
-        way = "; to export one, name it as TYPE/NAME" if why.comes_back or why is Left.ENDING else ""
+        way = "; to export one of them, specify it as TYPE/NAME" if why.comes_back or why is Left.ENDING else ""
         named = f": {', '.join(names)}{more}{way}" if names else ""
         reporting.note(
-            printable(f"{counted(number, 'object')} not exported, each because {why}{named}"),
+            printable(f"{counted(number, 'object')} not exported, in each case because {why}{named}"),
             count=number,
             reason=why.name.lower(),
         )
@@ -189,9 +189,12 @@ def _say_left_out(export: Export, reporting: Reporting, *, names_all: bool) -> N
 def _warn_of_lacks(export: Export, reporting: Reporting, *, has_target: bool) -> None:
     for warning in export.patcher.warnings():
         reporting.warn(printable(warning))
-    what = "exported objects need these, which are not exported, so the target cluster must have them"
+    what = "these dependencies of the exported objects are not exported, so they must exist in the target cluster"
     if has_target:
-        what = "export these objects too, because exported objects need them and the target cluster does not have them"
+        what = (
+            "also export these objects, because the exported objects depend on them and they do not exist in the "
+            "target cluster"
+        )
     if needed := [f"{reference} (for {needed_by})" for reference, needed_by in export.lacking.items()]:
         more = f" and {len(needed) - _NAMED} more" if len(needed) > _NAMED else ""
         reporting.warn(printable(f"{what}: {', '.join(needed[:_NAMED])}{more}"), code="export-lacks", count=len(needed))
@@ -199,8 +202,8 @@ def _warn_of_lacks(export: Export, reporting: Reporting, *, has_target: bool) ->
         (first, lacks), count = next(iter(export.partial.items())), len(export.partial)
         reporting.warn(
             printable(
-                f"objects exported without fields that this release of backstay does not know: {count}; the first is "
-                f"{first} ({lacks})"
+                f"objects exported without fields that this version of backstay does not recognise: {count}; the "
+                f"first is {first} ({lacks})"
             ),
             code="export-partial",
             count=count,
@@ -242,8 +245,11 @@ class _Advice:
     def warn_of_plain_apply(self, reporting: Reporting) -> None:
         """Warn about objects that a plain apply refuses or changes."""
         for names, what in (
-            (self._large, "a plain `kubectl apply` fails, because it adds an annotation that would be too large"),
-            (self._with_nulls, "a plain `kubectl apply` would drop their null fields"),
+            (
+                self._large,
+                "client-side `kubectl apply` would fail because the annotation that it adds would be too large",
+            ),
+            (self._with_nulls, "client-side `kubectl apply` would drop their null fields"),
         ):
             if names:
                 first = printable(", ".join(names[:3])) + (" ..." if len(names) > 3 else "")

@@ -60,13 +60,13 @@ class Choice:
 def choice_options(function: CommandBody) -> CommandBody:
     """Add the options that choose objects; the function gets `choice`."""
     parameters = [
-        click.Option(["--namespace", "-n"], help="The namespace. Default: `default`."),
-        click.Option(["--all-namespaces", "-A", "everywhere"], is_flag=True, help="All namespaces."),
+        click.Option(["--namespace", "-n"], help="The namespace to read from. Default: `default`."),
+        click.Option(["--all-namespaces", "-A", "everywhere"], is_flag=True, help="List objects across all namespaces."),
         click.Option(["--selector", "-l"], default="", metavar="LABELS",
-                     help="Only objects with these labels: app=web,tier in (a,b),!old."),
+                     help="Filter by label selector, for example app=web,tier in (a,b),!old."),
         click.Option(["--field-selector"], default="", metavar="FIELDS",
-                     help="Only objects with these fields: status.phase=Running."),
-        click.Option(["--show-secrets"], is_flag=True, help="Show the values of Secrets too."),
+                     help="Filter by field selector, for example status.phase=Running."),
+        click.Option(["--show-secrets"], is_flag=True, help="Show Secret values."),
     ]  # fmt: skip
     return attach(function, parameters, Family("choice", _choice))
 
@@ -110,13 +110,13 @@ def command(
     output: Output,
     limit: int | None,
 ) -> int | None:
-    """Show objects of SOURCE as `kubectl get` does.
+    """Display objects in SOURCE, like `kubectl get`.
 
-    TYPE is written as for kubectl: pods, po, deployments.apps, all, or several with commas. KEY is a key of etcd; a short form
-    such as /registry/services/default/web (without `specs/`) works too. The values of Secrets are left out unless --show-secrets
-    is given.
+    Specify TYPE as you would for kubectl: pods, po, deployments.apps, all, or a comma-separated list. KEY is an etcd key;
+    short forms such as /registry/services/default/web (without `specs/`) are also accepted. Secret values are hidden unless
+    you add --show-secrets.
 
-    For the stored bytes of a key, use `backstay get`.
+    To view the raw bytes of a key, use `backstay get`.
     """
     selects_fields = output.form.names_fields or output.listing.order is not None or bool(choice.selectors.fields.terms)
     is_any_field_needed = selects_fields or output.form.name == "writers"
@@ -142,7 +142,7 @@ def command(
     if reading.as_stored:
         count, why = reading.as_stored, reading.why_as_stored
         call.reporting.warn(
-            f"objects that cannot be converted are shown in their stored API version ({count} in all); for example, {why}",
+            f"objects that cannot be converted are shown in their stored API version ({count} in total); for example, {why}",
             code="not-converted",
             count=count,
         )
@@ -151,7 +151,7 @@ def command(
     if reading.unreadable:
         count, why = reading.unreadable, reading.why_unreadable
         call.reporting.warn(
-            f"objects that could not be decoded are shown only by name ({count} in all); the reason for the first one: {why}",
+            f"objects that could not be decoded are shown by name only ({count} in total); first error: {why}",
             count=count,
         )
         return _WARNINGS
@@ -231,8 +231,8 @@ def _refuse_single(question: Question, obj: KubernetesObject) -> None:
             next_step=""
             if is_closed
             else advice(
-                "`backstay kube history SOURCE TYPE NAME` shows older revisions; "
-                "`backstay get SOURCE KEY --show-secrets` shows the stored bytes"
+                "use `backstay kube history SOURCE TYPE NAME` to view older revisions, or `backstay get SOURCE KEY "
+                "--show-secrets` to view the raw bytes"
             ),
         )
 

@@ -5,7 +5,7 @@ lazy from backstay.kube.compare import ObjectChange, shown
 lazy from backstay.kube.redaction import is_secret
 lazy from backstay.kube.values import KubernetesObject
 
-HIDDEN_NOTE = "the values of Secrets are hidden; to print them, add --show-secrets"
+HIDDEN_NOTE = "Secret values are hidden; add --show-secrets to print them"
 
 
 class HiddenSecrets:

@@ -41,10 +41,10 @@ _COLOURS = {"created": "green", "changed": "yellow", "deleted": "red"}
     """
 )
 @kube_options
-@click.option("--namespace", "-n", help="The namespace. Default: `default`.")
+@click.option("--namespace", "-n", help="The object's namespace. Default: `default`.")
 @click.option("--all-fields", is_flag=True, help="Show all changed fields.")
-@click.option("--show-secrets", is_flag=True, help="Show the values of Secrets too.")
-@click.option("--limit", type=click.IntRange(min=1), help="Only this many of the newest revisions.")
+@click.option("--show-secrets", is_flag=True, help="Show Secret values.")
+@click.option("--limit", type=click.IntRange(min=1), help="Show only this many of the most recent revisions.")
 @source_argument(before_type=True, with_archive=True)
 @click.argument("words", nargs=-1, metavar="TYPE NAME | TYPE/NAME | KEY")
 def history(
@@ -58,15 +58,15 @@ def history(
     limit: int | None,
     kube: KubeSettings,
 ) -> None:
-    """Show every revision of one object that SOURCE still stores, oldest first; for a repository, those of all kept days.
+    """Show every stored revision of an object, oldest first.
 
-    It reads all backups, the archive and the running etcd, and the last lines name that period, and the command that goes back.
-    With --at, it reads only that backup,
-    and those on which it builds.
+    You can also specify an object that has been deleted. If SOURCE is a repository, the command reads all retained backups,
+    the change archive and the running etcd. The output ends with the period that was searched and the command for rolling
+    back the object. With --at, only the selected backup and the backups that it depends on are read.
 
-    The authors come from `metadata.managedFields`. etcd does not store when an object was deleted, so backstay estimates that
-    from the timestamps of Leases and Events at nearby revisions. If compaction has removed the first revision, the first line
-    says `found` instead of `created`. You can also name a deleted object.
+    Authors are taken from `metadata.managedFields`. etcd does not record when an object was deleted, so backstay estimates
+    the time from the timestamps of Leases and Events at nearby revisions. If the first revision has been compacted, the first
+    line shows `found` instead of `created`.
     """
     find_keys = partial(_keys, words, namespace)
     repository = find_repository(source, kube.sources.access)
@@ -74,13 +74,16 @@ def history(
         read = _read_one_state(call, kube, source, find_keys)
         if repository is not None:
             read = read._replace(
-                period="other backups were not read; for all kept days, name no backup and no revision"
+                period="other backups were not read; to search the entire retention period, do not specify a backup "
+                "or a revision"
             )
     else:
         read = _read_repository(call, kube, source, find_keys)
     found = list(revisions_of(read.versions, show_secrets=show_secrets))
     if not found:
-        raise errors.ObjectNotFound(f"{' '.join(words)} has no stored revision", where=read.where, why=read.period)
+        raise errors.ObjectNotFound(
+            f"no stored revisions were found for {' '.join(words)}", where=read.where, why=read.period
+        )
     found = found[-limit:] if limit else found
     deleted = read.deleted
     with HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets:
@@ -114,7 +117,7 @@ def _way_back(call: Call, read: _Read) -> str:
     restore = caller_of(call).restore_command(*read.states[found.revision], needs_etcd=True)
     overwrite = options("--overwrite", [] if found.is_deleted else [name])
     command = fragment("{} {}{}{}", restore, name, options("-n", [namespace] if namespace else []), overwrite)
-    return advice("to go back to revision {}, run `{}`", found.revision, command)
+    return advice("to roll back to revision {}, run `{}`", found.revision, command)
 
 
 def _read_one_state(call: Call, kube: KubeSettings, source: str, find_keys: FindKeys) -> _Read:
@@ -142,8 +145,8 @@ def _keys(words: tuple[str, ...], namespace: str | None, objects: Objects) -> li
     question = ask(words, objects, namespace=namespace, everywhere=False)
     if not question.is_single:
         raise errors.Usage(
-            "the command shows the history of only one object",
-            next_step="name one object: TYPE NAME, TYPE/NAME or its key",
+            "this command shows the history of only one object at a time",
+            next_step="specify one object as TYPE NAME, as TYPE/NAME or by its etcd key",
         )
     request = question.requests[0]
     layout = objects.layout
@@ -172,7 +175,7 @@ def _text(found: list[ObjectRevision], deleted: Mapping[Revision, Moments], *, a
             changed = f"{painted(before, 'red', colours)} -> {painted(after, 'green', colours)}"
             lines.append(f"    {printable(field.path)}: {changed}")
         if most is not None and len(fields) > most:
-            lines.append(f"    ... and {len(fields) - most} more; --all-fields shows all")
+            lines.append(f"    ... and {len(fields) - most} more; use --all-fields to show all")
     return "\n".join(lines)
 
 

@@ -63,12 +63,14 @@ _MOST_NAMED = 50
     "--from",
     "first",
     metavar="SOURCE",
-    help="The old state: a snapshot, a repository, ... Default: all repositories of backstay.toml.",
+    help="The source of the earlier state, such as a snapshot or a repository. Default: all repositories in backstay.toml.",
 )
-@click.option("--to", "last", default="live", show_default=True, metavar="SOURCE", help="The new state.")
-@click.option("--to-revision", type=click.IntRange(min=1), help="Read the source of --to at this revision.")
-@click.option("--namespace", "-n", help="Only objects of this namespace.")
-@click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
+@click.option(
+    "--to", "last", default="live", show_default=True, metavar="SOURCE", help="The source of the later state."
+)
+@click.option("--to-revision", type=click.IntRange(min=1), help="Read the --to source at this revision.")
+@click.option("--namespace", "-n", help="Include only objects in this namespace.")
+@click.option("--show-secrets", is_flag=True, help="Show Secret values.")
 @click.argument("types", metavar="[TYPE[/NAME]]...", nargs=-1)
 def lost(
     call: Call,
@@ -81,21 +83,24 @@ def lost(
     types: tuple[str, ...],
     kube: KubeSettings,
 ) -> int | None:
-    """Show objects that were deleted, changed or created between --from and --to, and the volumes of deleted claims.
+    """Show objects that were deleted, changed or created between --from and --to, and the volumes of deleted PVCs.
 
-    A Terminating object counts as deleted; one that controllers create, or a finished Job, only if you name it or its type. If
-    --from is a repository and --to is `live`, the old state is the one before the latest
-    deletion of objects, or before the latest change of an object that you name. If nothing was deleted, it is a state before the
-    latest change. etcd's own history is searched too. --at chooses another old state. Without --at, the namespaces and
-    definitions that were deleted in the last seven days are listed too.
+    Terminating objects are treated as deleted. Finished Jobs and objects created by controllers are included only if you
+    specify their name or type.
 
-    If this host cannot read etcd and --to is not given, the new state is the newest saved state, and the exit status is 3.
+    If --from is a repository and --to is `live`, the comparison starts just before the most recent deletion, or just before
+    the most recent change to an object that you specify. If no objects were deleted, it starts before the most recent change.
+    etcd's revision history is also searched. Use --at to select a different starting point. Without --at, namespaces and CRDs
+    that were deleted in the last seven days are also listed.
 
-    The exit status is 3 if objects were deleted, changed, or created again
-    with different content; new objects alone do not cause it. The exit status is 2 if no object in either source matches the given
-    types and namespace. `backstay kube restore` brings objects back.
+    If this host cannot read etcd and you do not specify --to, the comparison ends at the latest saved state, and the exit
+    status is 3.
 
-    To see every difference, also in objects that controllers create, use `backstay kube diff`.
+    The exit status is 3 if objects were deleted, changed or recreated with different content, but not if objects were only
+    created. It is 2 if neither source contains any objects that match the specified types and namespace.
+
+    To restore objects, use `backstay kube restore`. To see all differences, including those in objects created by
+    controllers, use `backstay kube diff`.
     """
     keep_small_blocks()
     if first is None:
@@ -161,13 +166,12 @@ def lost(
         if counts or not others:
             click.echo(_ending(answer, counts, restore))
         if earlier:
-            click.echo(f"{len(earlier)} deleted earlier, and still missing: see the warning")
+            click.echo(f"{len(earlier)} deleted earlier and still missing; see the warning")
         if deleted and not doubt:
             later = _LIVE if to_revision or is_until_now else last
             click.echo(
                 "".join(
-                    f"\nbring it back: {line}"
-                    for line in _restoring(restore, later, namespace, types, deleted.values())
+                    f"\nto restore: {line}" for line in _restoring(restore, later, namespace, types, deleted.values())
                 )
             )
         if others:
@@ -196,7 +200,7 @@ def lost(
     if period and not is_lost:
         call.reporting.note(period)
     if doubt:
-        call.reporting.warn(f"{doubt}. To choose an etcd, add --endpoints")
+        call.reporting.warn(f"{doubt}. To select an etcd cluster, add --endpoints")
     if is_absent:
         return ExitStatus.USAGE
     return ExitStatus.WARNINGS if is_lost or earlier or others else None
@@ -217,7 +221,7 @@ def _present_source(call: Call, kube: KubeSettings, first: str) -> str:
             return _LIVE
     except errors.BackstayError as problem:
         call.reporting.warn(
-            f"etcd cannot be read, so the comparison ends at the newest saved state and omits later changes: {problem.what}",
+            f"etcd cannot be read, so the comparison stops at the latest saved state and omits later changes: {problem.what}",
             code=problem.kind.code,
         )
     kube.sources.on_omission()
@@ -247,7 +251,8 @@ def _show_without_key(call: Call, summary: DeletionSummary, problem: errors.Back
         lambda: _deletions_text(summary.listed, call),
     )
     call.reporting.warn(
-        f"single objects were not compared: {problem.what}; add --identity, also to restore", code=problem.kind.code
+        f"individual objects were not compared: {problem.what}; add --identity to compare or restore them",
+        code=problem.kind.code,
     )
 
 
@@ -303,9 +308,9 @@ def _gone_for_good(gone: Sequence[NotListed], restore: Command) -> Iterator[str]
     for why in dict.fromkeys(entry.why for entry in gone):
         alike = [entry.identity for entry in gone if entry.why == why]
         more = f" and {len(alike) - _MOST_NAMED} more (-o json lists them)" if len(alike) > _MOST_NAMED else ""
-        yield printable(f"deleted, but not counted, because {why}: {', '.join(map(str, alike[:_MOST_NAMED]))}{more}")
+        yield printable(f"deleted but not counted because {why}: {', '.join(map(str, alike[:_MOST_NAMED]))}{more}")
     if gone:
-        yield f"  to restore one, name it: {_naming(restore, [gone[0].identity])}"
+        yield f"  to restore one of them, specify it by name: {_naming(restore, [gone[0].identity])}"
 
 
 def _ending(answer: Lost, counts: Counter[Change], restore: Command) -> str:
@@ -315,13 +320,13 @@ def _ending(answer: Lost, counts: Counter[Change], restore: Command) -> str:
         lines += ["", columns(("VOLUME", "CLAIM", "POLICY", "WHERE", "DATA"), rows), ""]
     lines.append(render.summary(counts))
     if rollouts := answer.rollout_revisions.total():
-        lines.append(f"a restore also brings back {counted(rollouts, 'rollout revision')} of their workloads")
+        lines.append(f"a restore also recovers {counted(rollouts, 'rollout revision')} of these workloads")
     if answer.restored:
-        lines.append(f"{answer.restored} deleted and created again with the same content")
+        lines.append(f"{answer.restored} deleted and recreated with the same content")
     gone = [entry for entry in answer.not_listed if not entry.comes_back]
     lines += _gone_for_good(gone, restore)
     if others := answer.by_itself - len(gone) - rollouts:
         lines.append(
-            f"not listed: {counted(others, 'other object')} that Kubernetes creates by itself (`kube diff` lists them)"
+            f"not listed: {counted(others, 'other object')} that Kubernetes creates automatically (see `kube diff`)"
         )
     return "\n".join(lines)

@@ -28,19 +28,19 @@ def kube_options(function: CommandBody) -> CommandBody:
     file = click.Path(path_type=Path, dir_okay=False)
     parameters = [
         Option(["--revision", "--rev"], type=click.IntRange(min=0), default=0, section=KUBERNETES,
-               help="Read the objects as of this revision of etcd; 0 is the newest."),
+               help="Read the objects as of this etcd revision; 0 means the latest."),
         Option(["--encryption-config"], type=file, metavar="FILE", section=KUBERNETES, multiple=True,
-               help="The API server's --encryption-provider-config, or the key file of `backstay serve`, to decrypt values; "
-               "may be repeated."),
+               help="Decrypt values with this file: the API server's --encryption-provider-config, or the key file "
+               "used by `backstay serve`; may be repeated."),
         Option(["--kms-keys"], type=file, metavar="FILE", section=KUBERNETES,
-               help="A YAML file with keys, to decrypt values without the KMS plugin. For its format, see "
+               help="A YAML file of keys for decrypting values without the KMS plugin. For the format, see "
                "docs/reference/kubernetes-sources.md."),
         Option(["--kms-socket"], default="", metavar="SOCKET", section=KUBERNETES,
-               help="The socket of the KMS plugin, if it differs from the socket in --encryption-config."),
+               help="The KMS plugin socket, if it differs from the socket in --encryption-config."),
         Option(["--kubernetes-version"], default="", metavar="1.34", section=KUBERNETES,
-               help="Show objects as this release of Kubernetes does. Default: detected from the data."),
+               help="Show objects as this Kubernetes version would. Default: detected from the data."),
         Option(["--prefix"], multiple=True, metavar="/registry", section=KUBERNETES,
-               help="The API server's --etcd-prefix; the usual ones are found automatically."),
+               help="The API server's --etcd-prefix. Common prefixes are detected automatically."),
     ]  # fmt: skip
     return source_options(attach(function, parameters, Family("kube", _kube)))
 

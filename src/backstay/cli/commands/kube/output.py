@@ -83,13 +83,13 @@ def printing_options(function: CommandBody) -> CommandBody:
     parameters = [
         click.Option(["--sort-by"], default="", metavar="PATH", help="Sort by the value at this JSONPath."),
         click.Option(["--show-labels"], is_flag=True, help="Show all labels in the last column of tables."),
-        click.Option(["--label-columns", "-L"], multiple=True, metavar="LABEL", help="A separate column for this "
-            "label."),
+        click.Option(["--label-columns", "-L"], multiple=True, metavar="LABEL", help="Show this label in a separate column."),
         click.Option(["--show-kind"], is_flag=True, help="Show the kind before each name in tables."),
-        click.Option(["--no-headers"], is_flag=True, help="Print tables without their header line."),
+        click.Option(["--no-headers"], is_flag=True, help="Do not print table headers."),
         click.Option(["--show-managed-fields"], is_flag=True, help="Keep metadata.managedFields in YAML and JSON."),
         click.Option(["--age-at"], metavar="TIME",
-                     help="Compute ages at this time instead of now: 2026-11-25T18:30:00Z."),
+                     help="Calculate ages relative to this time instead of the current time, for example "
+                     "2026-11-25T18:30:00Z."),
     ]  # fmt: skip
     return form_option(attach(function, parameters, Family("output", _output)))
 

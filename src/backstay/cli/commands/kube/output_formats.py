@@ -66,7 +66,8 @@ def read_form(text: str) -> Form:
     if name in WITH_ARGUMENT:
         if not argument:
             raise errors.Usage(
-                f"-o {name} needs a template", next_step=f"write the template after an equals sign: -o {name}=TEMPLATE"
+                f"-o {name} requires a template",
+                next_step=f"specify the template after an equals sign: -o {name}=TEMPLATE",
             )
         return Form(name, argument)
     if name not in (*TABLES, *PLAIN) or equals:
@@ -136,7 +137,7 @@ def _printed(
         raise errors.Usage(
             "an object is nested too deeply for this format",
             where=f"-o {form.name}",
-            next_step=advice("`backstay get SOURCE KEY --show-secrets` shows the stored bytes of an object"),
+            next_step=advice("use `backstay get SOURCE KEY --show-secrets` to view the object's raw bytes"),
         ) from problem
 
 

@@ -39,77 +39,91 @@ lazy from backstay.jobs.undelete.request import RestoreRequest
     asks=True,
 )
 @kube_options
-@click.option("--namespace", "-n", help="Only this Namespace and its objects.")
+@click.option("--namespace", "-n", help="Restore only this namespace and its objects.")
 @click.option(
-    "--selector", "-l", default="", metavar="LABELS", help="Only objects with these labels: app=web,tier in (a,b)."
+    "--selector",
+    "-l",
+    default="",
+    metavar="LABELS",
+    help="Restore only objects that match this label selector, for example app=web,tier in (a,b).",
 )
-@click.option("--missing-in", metavar="SOURCE", help="Only objects that no longer exist in this later backup.")
+@click.option("--missing-in", metavar="SOURCE", help="Restore only objects that no longer exist in this later backup.")
 @exclude_option
 @patch_option
 @click.option(
     "--overwrite",
     multiple=True,
     metavar="TYPE/NAME",
-    help="Replace this object, or all objects of a TYPE, if they differ from the backup; may be repeated.",
+    help="Overwrite this object, or all objects of this TYPE, if they differ from the backup; may be repeated.",
 )
 @click.option(
     "--replace",
     multiple=True,
     metavar="TYPE/NAME",
-    help="Remove this object if it is in the way: a new claim, a hanging deletion, an immutable field; may be repeated.",
+    help="Remove this object if it blocks the restore (a new PVC, a stuck deletion or an immutable field); may be repeated.",
 )
 @click.option(
     "--prune",
     is_flag=True,
-    help="Delete the selected objects that the backup lacks; claims, volumes, namespaces and definitions only as TYPE/NAME.",
+    help="Delete selected objects that are not in the backup. PVCs, volumes, namespaces and CRDs are deleted only if "
+    "specified as TYPE/NAME.",
 )
-@click.option("--to-namespace", metavar="NEW", help="With -n: restore a copy into this namespace, beside the original.")
+@click.option(
+    "--to-namespace",
+    metavar="NEW",
+    help="Restore a copy of the -n namespace into this namespace, alongside the original.",
+)
 @click.option(
     "--kubeconfig",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The kubeconfig of the running cluster. Default: that of kubectl, else kubeadm's admin.conf.",
+    help="The kubeconfig for the running cluster. Default: kubectl's kubeconfig, or else kubeadm's admin.conf.",
 )
-@click.option("--context", default="", metavar="NAME", help="The context in the kubeconfig.")
+@click.option("--context", default="", metavar="NAME", help="The kubeconfig context to use.")
 @click.option(
     "--wait",
     type=Duration(),
-    help="Give up after this time without progress. Default: 5m, and 30s for another program's finalizer.",
+    help="Give up after this long without progress. Default: 5m, or 30s for a third-party finalizer.",
 )
 @click.option(
     "--into-other-cluster",
     is_flag=True,
-    help="Allow a restore into a cluster that the backup is not from; Service addresses and PersistentVolumes are left out.",
+    help="Allow restoring into a different cluster than the one that was backed up. Service addresses and "
+    "PersistentVolumes are omitted.",
 )
 @click.option(
     "--with-volumes",
     is_flag=True,
-    help="With --into-other-cluster: bring the PersistentVolumes and snapshots along, with the policy Retain.",
+    help="With --into-other-cluster, also restore PersistentVolumes and volume snapshots, with their policy set to Retain.",
 )
 @source_argument(before_type=True, with_archive=True)
 @click.argument("words", metavar="[TYPE]... | TYPE/NAME...", nargs=-1)
 def command(call: Call, *, source: str, kube: KubeSettings, **options: Any) -> int | None:
-    """Restore deleted or changed objects from SOURCE into the running cluster, through its API server.
+    """Restore deleted or changed objects from SOURCE into the running cluster through its API server.
 
-    Objects keep their owners, Service addresses and field managers; custom objects also keep their status. Missing objects that
-    they need come back too. Claims get their volumes back if these still exist. The plan names what it leaves out, such as
-    finished Jobs. The exit status is 0 only if all other objects exist in the end, including those that controllers must
-    create again. An existing object that differs from the backup is not replaced, and the exit status is 3; to replace it, name it
-    with --overwrite. Objects that were added since are listed, also with the exit status 3; --prune deletes them. What is replaced
-    or deleted is saved first, in the state directory.
+    Restored objects keep their owners, Service addresses and field managers, and custom resources also keep their status.
+    Missing dependencies are restored as well, and PVCs are rebound to their volumes if the volumes still exist. The plan
+    lists the objects that are skipped, such as finished Jobs. The exit status is 0 only if all other objects exist
+    afterwards, including those that controllers must recreate.
 
-    Interactively, the plan also covers the rest of the incident: objects that your selection refers to, what must be overwritten,
-    and what controllers have put in the way, such as an empty claim. You can accept all of it, only what is missing, or nothing;
-    declining a part is not an error. --yes alone does not overwrite or remove anything, and prints the command that does. No
-    volume is deleted. Roles, role bindings, ServiceAccounts and Secrets that were deleted just before the incident are only
-    listed, unless you name them or a restored object needs them.
+    Existing objects that differ from the backup are not replaced unless you specify them with --overwrite. Objects that were
+    added since the backup are listed, and are deleted only with --prune. If either kind remains, the exit status is 3. Before
+    an object is replaced or deleted, it is saved in the state directory.
 
-    Without SOURCE, all repositories of backstay.toml are asked. In a repository, the command reads the state before the latest
-    deletion of objects that you ask for, or else before their latest change. It also searches the history of the running etcd,
-    which it first saves: in the archive, or without one as an extra backup.
-    If that state passes over newer backups because of objects that you did not name, or if an object has several plausible
-    versions, it asks. --at chooses a state. You can rerun an interrupted restore.
+    When you run the command interactively, the plan also covers the rest of the incident: objects that your selection refers
+    to, objects that must be overwritten, and blocking objects that controllers have created, such as an empty PVC. You can
+    accept the whole plan, restore only the missing objects, or cancel; declining part of the plan is not an error. On its
+    own, --yes does not overwrite or remove anything, but prints the command that does. Volumes are never deleted. Roles, role
+    bindings, ServiceAccounts and Secrets that were deleted just before the incident are listed but not restored, unless you
+    specify them or a restored object requires them.
 
-    If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
+    If you omit SOURCE, all repositories in backstay.toml are searched. For a repository, the restore point is the state just
+    before the most recent deletion of the selected objects or, if none were deleted, before their most recent change. The
+    command also searches the revision history of the running etcd, after saving that history to the change archive or, if
+    there is no archive, as an extra backup. You are prompted to choose if the restore point skips newer backups because of
+    objects that you did not specify, or if an object has several plausible versions. Use --at to select a restore point
+    explicitly. You can rerun an interrupted restore.
+
+    If the API server is down, use `backstay recover`. To restore etcd keys without Kubernetes, use `backstay restore-keys`.
     """
     keep_small_blocks()
     request = RestoreRequest(source=source, kube=kube, **options)

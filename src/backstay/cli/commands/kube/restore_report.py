@@ -28,18 +28,21 @@ from backstay.text.times import moment_text
 
 _MOST_NAMED, _MOST_LISTED = 10, 50
 _COST_OF_REPLACEMENT = {
-    "services": "it loses its present addresses, and its load balancer if it has one",
-    "pods": "its containers stop",
-    "jobs.batch": "it runs again",
+    "services": "it loses its current addresses and its load balancer, if any",
+    "pods": "its containers are stopped",
+    "jobs.batch": "it will run again",
     **dict.fromkeys(
         ("deployments.apps", "daemonsets.apps", "statefulsets.apps"),
-        "its Pods keep running, also those that the old selector does not match",
+        "its pods keep running, including those that do not match the old selector",
     ),
 }
-_OLD_CLUSTER = "The old cluster must no longer use these disks: two clusters that write to one disk destroy its data."
+_OLD_CLUSTER = (
+    "Make sure that the old cluster no longer uses these disks. If two clusters write to the same disk, they will "
+    "corrupt its data."
+)
 _UNRETAINED = (
-    "In the old cluster, set the policy Retain in {} before you delete anything there: with the policy that the backup has, "
-    "the old cluster would delete the data that this one uses."
+    "Before you delete anything in the old cluster, set the policy of {} to Retain there. With the backed-up policy, "
+    "the old cluster would delete data that this cluster is using."
 )
 
 
@@ -58,21 +61,21 @@ def _creations(plan: Plan) -> Iterator[str]:
         yield f"CREATE  {counted(len(create), 'object')}"
         yield from _by_kind(create)
     if needed := [_title(step) for step in create if step.is_dependency]:
-        yield f"NEEDED  {_named(needed)}: not selected, but the selected objects need them"
+        yield f"NEEDED  {_named(needed)}: not selected, but required by the selected objects"
     if finished := list(plan.of(Action.FINISH)):
         yield f"FINISH  {_named(map(_title, finished))}"
 
 
 def _changes(plan: Plan) -> Iterator[str]:
     if overwritten := list(plan.of(Action.OVERWRITE)):
-        yield "OVERWRITE  now -> afterwards"
+        yield "OVERWRITE  current -> restored"
         for step in overwritten:
             yield from _overwrite_lines(step)
     if patched := [step for step in plan.attempted if step.patched_fields and step.may_be_created]:
-        yield "PATCH   backup -> afterwards"
+        yield "PATCH   backup -> patched"
         yield from _patch_lines(patched)
     if spared := [_title(step) for step in plan.steps if step.is_spared]:
-        yield f"NO PATCH  {_named(spared)}: a patch changes only objects that are created or named"
+        yield f"NO PATCH  {_named(spared)}: patches apply only to objects that are created or specified by name"
 
 
 def _deletions(plan: Plan) -> Iterator[str]:
@@ -86,15 +89,15 @@ def _deletions(plan: Plan) -> Iterator[str]:
 
 def _kept_objects(plan: Plan) -> Iterator[str]:
     if kept := sum(not step.adaptation and step.has_old_data for step in plan.of(Action.KEEP)):
-        yield f"KEEP    {kept} {plural(kept, 'is', 'are')} as in the backup"
+        yield f"KEEP    {kept} already {plural(kept, 'matches', 'match')} the backup"
     if awaited := [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]:
         kinds = Counter((step.identity.kind.lower(), step.identity.resource) for step in awaited)
         named = ", ".join(counted(count, *words) for words, count in kinds.items())
-        yield f"EXPECT  {named}: controllers create them, and the restore waits for them"
+        yield f"EXPECT  {named}: the restore waits for controllers to create them"
 
 
 def _removals(plan: Plan) -> Iterator[str]:
-    yield from _obstacles(plan, plan.removed, "REPLACE  each is saved first")
+    yield from _obstacles(plan, plan.removed, "REPLACE  each object is saved first")
     yield from _in_the_way(plan)
 
 
@@ -103,12 +106,12 @@ def _waiting_objects(plan: Plan) -> Iterator[str]:
     if held := [step for step in plan.of(Action.CREATE) if step.held and step.reference not in in_the_way]:
         yield from (
             "",
-            "BEING DELETED  Kubernetes cannot take a deletion back, so the restore waits until these are gone",
+            "BEING DELETED  a deletion cannot be cancelled, so the restore waits for it to finish",
         )
         yield from (f"  {_title(step)}  {printable(step.held)}" for step in held[:_MOST_NAMED])
         yield from _more(held)
     if deferred := list(plan.of(Action.DEFER)):
-        yield from ("", "LATER  cannot be read now; created after the other objects, if missing")
+        yield from ("", "LATER  cannot be read yet; created after the other objects if missing")
         yield from _deferred_lines(deferred)
 
 
@@ -118,14 +121,14 @@ def _conflicts(plan: Plan) -> Iterator[str]:
         step for step in plan.of(Action.CONFLICT) if not step.fixed_fields and step.reference not in in_the_way
     ]
     if conflicts := [step for step in updatable if not step.is_later_work]:
-        yield from ("", "CONFLICT  stays as it is, unless you add --overwrite TYPE/NAME")
+        yield from ("", "CONFLICT  left unchanged unless you add --overwrite TYPE/NAME")
         yield from _differing(conflicts)
     if later := [step for step in updatable if step.is_later_work]:
-        yield from ("", "CHANGED SINCE  not in the accident, so it stays as it is")
+        yield from ("", "CHANGED SINCE  not part of the incident, so left unchanged")
         yield from _differing(later)
     fixed = [step for step in plan.steps if step.fixed_fields and not (step.prospect and step.reference in in_the_way)]
     if fixed:
-        yield from ("", "CONFLICT  no update can take these fields back; backup -> now")
+        yield from ("", "CONFLICT  these fields cannot be reverted by an update; backup -> current")
         for step in fixed[:_MOST_NAMED]:
             yield from _fixed_lines(step)
         yield from _more(fixed)
@@ -133,10 +136,10 @@ def _conflicts(plan: Plan) -> Iterator[str]:
 
 def _other_differences(plan: Plan) -> Iterator[str]:
     if staying := [addition for addition in plan.added if not addition.is_pruned]:
-        yield from ("", "ADDED  since the backup; only --prune deletes such objects")
+        yield from ("", "ADDED  since the backup; deleted only with --prune")
         yield from _addition_lines(staying)
     if doubted := [_title(step) for step in plan.steps if step.is_in_doubt]:
-        yield from ("", f"EARLIER  {_named(doubted)}: changed or added just before this state, which is not undone")
+        yield from ("", f"EARLIER  {_named(doubted)}: modified or added just before this restore point; not reverted")
 
 
 def _storage(plan: Plan) -> Iterator[str]:
@@ -166,26 +169,26 @@ def _effects_of_creations(create: Sequence[Step]) -> Iterator[str]:
     if tokens := [
         _title(step) for step in create if text(step.stored, "type") == "kubernetes.io/service-account-token"
     ]:
-        yield f"NEW TOKEN   {_named(tokens)}: clients that use the old one need the new one"
+        yield f"NEW TOKEN   {_named(tokens)}: clients that use the old token must be updated"
     if services := [step for step in create if step.identity.group_resource == "services" and step.why]:
         yield f"NEW ADDRESS  {_named(f'{_title(step)}: {step.why}' for step in services)}"
     if stale := [step for step in create if step.former_uids]:
-        names = (f"{_title(step)} has the former uid of {', '.join(map(str, step.former_uids))}" for step in stale)
-        yield f"OLD UID     {_named(names)}: the server gives new uids, so change it afterwards"
+        names = (f"{_title(step)} contains the old UID of {', '.join(map(str, step.former_uids))}" for step in stale)
+        yield f"OLD UID     {_named(names)}: the API server assigns new UIDs, so update it afterwards"
 
 
 def _rest_of_accident(plan: Plan) -> Iterator[str]:
     if plan.outside:
-        fate = "not restored" if plan.whole_command else "a part of this plan"
+        fate = "not restored" if plan.whole_command else "included in this plan"
         yield from (
             "",
-            f"NOT SELECTED  lost in the same accident, and {fate}",
+            f"NOT SELECTED  lost in the same incident and {fate}",
             f"  {_named(map(_title, plan.outside))}",
         )
     if plan.unrelated:
         yield from (
             "",
-            "NOT RESTORED  deleted at about the same time, but no selected object needs it",
+            "NOT RESTORED  deleted at about the same time, but not needed by the selection",
             f"  {printable(summary(plan.unrelated))}",
         )
 
@@ -193,34 +196,34 @@ def _rest_of_accident(plan: Plan) -> Iterator[str]:
 def ending_text(plan: Plan, time: datetime | None, now: datetime) -> str:
     """The last lines for a person: what is back, and what was left. `time` is that of the restored state, if it is known."""
     back = sum(step.is_done for step in plan.writing)
-    since = "" if time is None else f", from the state of {moment_text(time, now)} UTC"
-    lines = [f"{counted(back, 'object is', 'objects are')} back{since}."]
+    since = "" if time is None else f" to the state as of {moment_text(time, now)} UTC"
+    lines = [f"{counted(back, 'object was', 'objects were')} restored{since}."]
     left = [_title(step) for step in plan.of(Action.CONFLICT)]
     left += [_title(addition) for addition in plan.added if not addition.is_gone]
     if left:
-        lines.append(f"Left as it is: {_named(left)}")
+        lines.append(f"Left unchanged: {_named(left)}")
     missing = [step for step in plan.steps if step.is_left_out and not _is_routine(step)]
     if missing := missing + (plan.outside if plan.whole_command else []):
         lines.append(f"Not restored: {_named(map(_title, missing))}")
     if empty := [_title(step) for step in plan.steps if step.is_done and not step.has_old_data]:
-        lines.append(f"Check the data of: {_named(empty)}")
+        lines.append(f"Check the data in: {_named(empty)}")
     return "\n".join(["", *lines])
 
 
 def question(plan: Plan) -> str:
     """What a person must confirm."""
     deletion = f", and delete {len(plan.pruned)}" if plan.pruned else ""
-    removal = f", and remove {len(plan.removed)} in their way" if plan.removed else ""
+    removal = f", and remove {len(plan.removed)} blocking the restore" if plan.removed else ""
     retention = f", and retain {counted(len(plan.retained), 'volume')}" if plan.retained else ""
     overwritten = len(list(plan.of(Action.OVERWRITE)))
-    overwriting = f" ({overwritten} by overwriting)" if overwritten else ""
+    overwriting = f" ({overwritten} overwritten)" if overwritten else ""
     asked = f"Restore {counted(len(plan.attempted), 'object')}{overwriting}{removal}{retention}{deletion}?"
     return " ".join([*cautions(plan), asked])
 
 
 def cautions(plan: Plan) -> list[str]:
     """What a person must read right before any question."""
-    takeover = ["The old cluster must no longer use the disks."] if plan.takes_over_disks else []
+    takeover = ["Make sure that the old cluster no longer uses the disks."] if plan.takes_over_disks else []
     return [*takeover, *_unretained(plan)]
 
 
@@ -237,15 +240,15 @@ def result_text(plan: Plan) -> str:
     added = _added_result(plan)
     whole = sum(step.is_as_in_source for step in plan.steps)
     done = [written for written in plan.writing if written.is_done]
-    lines = [f"{counted(len(done), 'object')} restored, {whole} of them as in the backup"]
+    lines = [f"{counted(len(done), 'object')} restored, {whole} matching the backup"]
     if not plan.writing and outcomes.keys() <= {Outcome.PRESENT} and not any(step.fate for step in plan.steps):
         lines = ["Nothing to restore."]
     if patched := sum(step.is_patched for step in done):
-        lines[0] += f" ({patched} with patches)"
+        lines[0] += f" ({patched} patched)"
     if outcomes[Outcome.BY_CONTROLLER]:
         lines[0] += f"; controllers created {outcomes[Outcome.BY_CONTROLLER]} more"
     if outcomes[Outcome.NOT_NEEDED]:
-        lines[0] += f"; {outcomes[Outcome.NOT_NEEDED]} left out"
+        lines[0] += f"; {outcomes[Outcome.NOT_NEEDED]} skipped"
     lines += _volumes(step for step in plan.steps if not step.has_old_data and not step.problem)
     adapted = [step for step in plan.steps if step.adaptation and (step.is_done or step.action is Action.KEEP)]
     lines += _by_reason(adapted, lambda step: step.adaptation)
@@ -257,7 +260,7 @@ def result_text(plan: Plan) -> str:
     uids = {written.reference: text(written.living, "metadata", "uid") for written in done}
     for step in done:
         lines += [
-            f"  {_title(step)}  has the former uid of {reference}; the new one is {uids[reference]}"
+            f"  {_title(step)}  contains the old UID of {reference}; the new UID is {uids[reference]}"
             for reference in step.former_uids
             if uids.get(reference)
         ]
@@ -275,17 +278,17 @@ def other_losses_text(plan: Plan) -> str:
     if (losses := plan.other_losses) is None:
         has_own_advice = plan.next_command and not plan.is_chosen
         command = "" if has_own_advice else plan.whole_command or plan.next_command
-        return f"\n\nTo restore the rest of the accident:\n  {command}" if command else ""
-    when = "at about the same time" if losses.is_same_accident else "since this state"
-    lines = ["", "", f"STILL MISSING  deleted {when}, and not selected"]
+        return f"\n\nTo restore the other objects affected by the incident:\n  {command}" if command else ""
+    when = "at about the same time" if losses.is_same_accident else "after this restore point"
+    lines = ["", "", f"STILL MISSING  deleted {when} and not selected"]
     lines.append(wrapped_lines(f"  {printable(summary(losses.objects))}"))
     if plan.whole_command and plan.whole_command != losses.command:
         lines += ["To restore the objects that your selection refers to:", f"  {plan.whole_command}"]
     if losses.command:
-        but = ", except for access control" if losses.withheld else ""
-        lines += [f"To restore that too{but}:", f"  {losses.command}"]
+        but = ", except for access control objects" if losses.withheld else ""
+        lines += [f"To restore these as well{but}:", f"  {losses.command}"]
     if losses.withheld:
-        lines.append("Access may have been revoked on purpose. If not, restore each object by name:")
+        lines.append("Access may have been revoked intentionally. If not, restore each object by name:")
         lines += [f"  {command}" for _, command in losses.withheld[:_MOST_LISTED]]
         lines += _unlisted(losses.withheld)
     return "\n".join(lines)
@@ -309,7 +312,7 @@ def other_losses_plain(plan: Plan) -> Plain:
 
 def _new_addresses(plan: Plan) -> Iterator[str]:
     if moved := [step for step in plan.steps if step.new_addresses]:
-        yield from ("", "NEW ADDRESS  DNS records and firewalls may still have the old one")
+        yield from ("", "NEW ADDRESS  DNS records and firewall rules may still use the old address")
         for step in moved[:_MOST_LISTED]:
             yield f"  {_title(step)}  {printable('; '.join(map(str, step.new_addresses)))}"
         yield from _unlisted(moved)
@@ -323,20 +326,23 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
     replaced += [obstacle for obstacle in plan.removed if obstacle.kind is ObstacleKind.FIXED_FIELD]
     for tool in sorted({gitops_tool(entry.living) for entry in replaced} - {""}):
         names = _named(_title(entry) for entry in replaced if gitops_tool(entry.living) == tool)
-        yield f"{tool} manages {names}, and may undo the restore: revert the change in git, or suspend the synchronization"
+        yield f"{tool} manages {names} and may undo the restore; revert the change in Git or suspend syncing"
     if plan.unlisted:
-        yield f"these types could not be searched for added objects: {_named(plan.unlisted)}"
+        yield f"these resource types could not be checked for added objects: {_named(plan.unlisted)}"
     if plan.pruned and plan.unknown_dependents:
-        yield f"these types could not be searched for objects that go with the deleted ones: {_named(plan.unknown_dependents)}"
+        yield (
+            "these resource types could not be checked for dependents of the deleted objects: "
+            f"{_named(plan.unknown_dependents)}"
+        )
     if storage := [_title(addition) for addition in plan.pruned if addition.identity.kind in STORAGE]:
-        yield f"the files in {_named(storage)} are not saved: with the policy Delete, the storage deletes them for good"
+        yield f"the files in {_named(storage)} are not saved, and will be permanently deleted if the reclaim policy is Delete"
     if unread := sum(step.left is Left.NOT_READ and not step.problem for step in plan.steps):
-        yield f"{counted(unread, 'object')} may differ from the backup, which cannot be decoded (try --encryption-config)"
+        yield f"{counted(unread, 'object')} cannot be decoded from the backup and may differ from it (try --encryption-config)"
     if copy is not None:
         for step in plan.attempted:
             yield from (f"{_title(step)} {note}" for note in copy.notes_on(step.identity, step.stored))
         for reference, paths in copy.outside.items():
-            yield f"{reference} points to the original, and not to the copy, in {_named(paths)}"
+            yield f"{reference} refers to the original instead of the copy in {_named(paths)}"
 
 
 def gap_plain(gap: Gap | None, now: datetime) -> Plain:
@@ -379,7 +385,7 @@ def obstacles_plain(plan: Plan) -> list[Plain]:
 
 def displacement_text(volume: str) -> str:
     """What a person must know about the volume of a replaced claim."""
-    return printable(f"the displaced volume {volume} is kept with the policy Retain, and may hold newer data")
+    return printable(f"the displaced volume {volume} is kept with reclaim policy Retain and may contain newer data")
 
 
 def lacks_plain(plan: Plan) -> list[Plain]:
@@ -482,12 +488,12 @@ def _fixed_lines(step: Step) -> Iterator[str]:
     if step.remedy and step.prospect is None:
         yield f"    {printable(step.remedy)}"
     elif not step.needs_deletion and step.cause is not Cause.SCALE_DOWN:
-        yield "    The cluster does not accept the values of the backup."
+        yield "    The cluster does not accept the values in the backup."
 
 
 def _in_the_way(plan: Plan) -> Iterator[str]:
     staying = [obstacle for obstacle in plan.obstacles if not obstacle.is_allowed and not obstacle.is_gone]
-    return _obstacles(plan, staying, "IN THE WAY  only --replace takes these steps")
+    return _obstacles(plan, staying, "IN THE WAY  these steps are performed only with --replace")
 
 
 def _obstacles(plan: Plan, obstacles: Sequence[Obstacle], heading: str) -> Iterator[str]:
@@ -500,42 +506,48 @@ def _obstacles(plan: Plan, obstacles: Sequence[Obstacle], heading: str) -> Itera
         if obstacle.caution:
             yield f"    first {printable(obstacle.caution)}"
         is_left = obstacle.container is not None and obstacle.reference not in restored
-        yield f"    {printable(_removal_text(obstacle))}" + "; this restore does not bring the object back" * is_left
+        yield f"    {printable(_removal_text(obstacle))}" + "; this restore does not recreate the object" * is_left
 
 
 def _removal_text(obstacle: Obstacle) -> str:
     match obstacle.kind:
         case ObstacleKind.NEW_CLAIM:
             pods = [
-                text(pod, "metadata", "name") + ("" if controller_of(pod) else " (no controller creates it again)")
+                text(pod, "metadata", "name") + ("" if controller_of(pod) else " (no controller will recreate it)")
                 for pod in obstacle.pods
             ]
-            return "delete the claim" + (f", and the Pods that use it: {', '.join(pods)}" if pods else "")
+            return "delete the PVC" + (f" and the pods that use it: {', '.join(pods)}" if pods else "")
         case ObstacleKind.FINALIZER:
-            return "remove the finalizer, so that this cleanup is skipped"
+            return "remove the finalizer, which skips this cleanup"
         case ObstacleKind.IN_USE:
-            return "keep its data with the policy Retain, remove its finalizers, and create it again; no Pod is stopped"
+            return (
+                "set the policy to Retain to keep its data, remove its finalizers and recreate it; no pods are stopped"
+            )
         case ObstacleKind.FIXED_FIELD if obstacle.starts_rollout:
-            return "delete it, and create it again; a rollout replaces its Pods, except those that the old selector does not match"
+            return (
+                "delete and recreate it; a rollout replaces its pods, except those that do not match the old selector"
+            )
         case ObstacleKind.FIXED_FIELD:
-            cost = _COST_OF_REPLACEMENT.get(obstacle.identity.group_resource, "what it owns stays")
-            return f"delete it, and create it again; {cost}"
+            cost = _COST_OF_REPLACEMENT.get(obstacle.identity.group_resource, "the objects that it owns are kept")
+            return f"delete and recreate it; {cost}"
 
 
 def _other_volumes(plan: Plan) -> Iterator[str]:
     """The volumes that are retained or displaced, and the old ones of claims that keep a new volume."""
     if plan.retained:
-        yield f"  {_named(plan.retained)}: set to the policy Retain, to outlive the deleted claim"
+        yield f"  {_named(plan.retained)}: reclaim policy set to Retain so that the data survives deletion of the PVC"
     for obstacle in plan.removed:
         if obstacle.displaced_volume:
             claim = printable(f"{obstacle.identity.namespace}/{obstacle.identity.name}")
             yield f"  {claim}: {displacement_text(obstacle.displaced_volume)}"
     for claim in sorted({claim for obstacle in plan.removed for claim in _ephemeral_claims(obstacle)}):
-        yield f"  {printable(claim)}: this ephemeral claim is deleted with its Pod, and its data is not saved"
+        yield f"  {printable(claim)}: this ephemeral PVC is deleted with its pod, and its data is not saved"
     for step in plan.steps:
         if step.prospect is not None:
             old = f"with --replace, it {step.prospect}" if step.prospect.data is Data.OLD else step.prospect.words
-            yield printable(f"  {step.identity.namespace}/{step.identity.name}: does not have its old data; {old}")
+            yield printable(
+                f"  {step.identity.namespace}/{step.identity.name}: does not contain its original data; {old}"
+            )
             yield from [printable(f"  {step.remedy}")] if step.remedy else []
 
 
@@ -559,7 +571,7 @@ def _added_result(plan: Plan) -> list[str]:
     left = [addition for addition in plan.added if not addition.is_gone]
     gone = len(plan.added) - len(left)
     lines = [f"{counted(gone, 'added object')} deleted"] if gone else []
-    return [*lines, "Added since the backup, and still there:", *_addition_lines(left)] if left else lines
+    return [*lines, "Added since the backup and still present:", *_addition_lines(left)] if left else lines
 
 
 def _addition_lines(additions: Sequence[Addition]) -> Iterator[str]:
@@ -578,11 +590,11 @@ def _omissions(plan: Plan) -> Iterator[str]:
     if left := [step for step in reversed(plan.steps) if step.is_left_out and not _is_routine(step)]:  # owners first
         yield from ("", "LEFT OUT", *_by_reason(left, lambda step: step.why))
     if unseen := [_title(step) for step in plan.steps if step.is_unseen and not step.problem]:
-        yield from ("", f"UNKNOWN  {_named(unseen)}: not restored, and cannot be read in the cluster")
+        yield from ("", f"UNKNOWN  {_named(unseen)}: not restored and cannot be read from the cluster")
     if plan.lacks:
         yield from ("", "LACKING")
     for lack in plan.lacks[:_MOST_LISTED]:
-        yield printable(f"  {lack.user} lacks {lack.reference}: {lack.why}")
+        yield printable(f"  {lack.user} is missing {lack.reference}: {lack.why}")
         yield from [printable(f"    {lack.remedy}")] if lack.remedy else []
     yield from _unlisted(plan.lacks)
 
@@ -601,7 +613,7 @@ def _by_reason(steps: Sequence[Step], reason: Callable[[Step], str]) -> Iterator
         yield f"  {', '.join(map(_title, alike[:_MOST_LISTED]))}  {printable(why)}"
         yield from _unlisted(alike)
         if remedy := alike[0].remedy:
-            yield printable(f"    {'for the first one: ' * any(step.remedy != remedy for step in alike)}{remedy}")
+            yield printable(f"    {'for the first object: ' * any(step.remedy != remedy for step in alike)}{remedy}")
 
 
 def _unretained(plan: Plan) -> list[str]:
@@ -630,7 +642,7 @@ def _reservations(plan: Plan) -> Iterator[str]:
     for step in plan.of(Action.CREATE) if plan.takes_over_disks else ():
         claim = claim_named_by(step.body)
         if claim is not None and step.identity.name not in bound and not text(step.body, "spec", "claimRef", "uid"):
-            yield printable(f"  {_title(step)}: reserved for the claim {'/'.join(claim)}")
+            yield printable(f"  {_title(step)}: reserved for the PVC {'/'.join(claim)}")
 
 
 def _title(step: Step | Addition | Obstacle) -> str:

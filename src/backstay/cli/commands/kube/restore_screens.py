@@ -42,11 +42,11 @@ _THREE_CHOICES = _ALL_OR_NOTHING | dict.fromkeys(("m", "missing"), Answer.SELECT
 def ask_person(shown: Plan, named: Plan, place: str | None) -> Answer:
     """Ask about the plan that was `shown`, and the `named` part of it. `place` is the selected namespace."""
     if shown is named or not named.changes_cluster:
-        return _ask(f"{question(shown)} [y/N]:", _TWO_CHOICES, "Answer y or n.")
-    where = printable(f" in {place}" if place else " of your selection")
-    part = "your co[m]mand asks for" if named.replaced else f"is [m]issing{where}"
+        return _ask(f"{question(shown)} [y/N]:", _TWO_CHOICES, "Enter y or n.")
+    where = printable(f" in {place}" if place else " from your selection")
+    part = "your co[m]mand specifies" if named.replaced else f"is [m]issing{where}"
     text = " ".join([*cautions(shown), f"Restore [a]ll of this, only what {part}, or [N]othing?"])
-    return _ask(text, _THREE_CHOICES, "Answer a, m or n.")
+    return _ask(text, _THREE_CHOICES, "Enter a, m or n.")
 
 
 def _ask(text: str, answers: Mapping[str, Answer], hint: str) -> Answer:
@@ -110,7 +110,7 @@ class Screens:
             return named
         answer = ask_person(shown, named, job.namespace)
         if answer is Answer.NOTHING:
-            click.echo("Nothing was changed.", err=True)
+            click.echo("No changes were made.", err=True)
             return None
         return job.choose(named, takes_all=answer is Answer.ALL)
 
@@ -131,10 +131,10 @@ class Screens:
     def show_result(self, plan: Plan) -> None:
         """Print what has happened, what is still missing, and the way back."""
         undo = self._job.undo_command
-        way_back = f"\n\nTo put back what was replaced or deleted:\n  {undo}" if undo else ""
+        way_back = f"\n\nTo undo the replacements and deletions:\n  {undo}" if undo else ""
         for earlier in self._job.earlier_undos:
             volumes = "".join(f"  {report.displacement_text(volume)}\n" for volume in earlier.volumes)
-            way_back += wrapped_lines(f"\n\nAn earlier run has replaced objects.\n{volumes}To put them back:")
+            way_back += wrapped_lines(f"\n\nAn earlier run replaced some objects.\n{volumes}To undo the replacements:")
             way_back += f"\n  {earlier.command}"
         self._call.show(
             self._plain(plan, is_verified=True),
@@ -171,5 +171,5 @@ class Screens:
 
 def _next_command(plan: Plan) -> str:
     if plan.whole_command:
-        return f"\n\nTo restore the whole accident:\n  {plan.whole_command}"
-    return f"\n\nTo save and replace what is in the way:\n  {plan.next_command}" if plan.next_command else ""
+        return f"\n\nTo restore everything affected by the incident:\n  {plan.whole_command}"
+    return f"\n\nTo save and replace the blocking objects:\n  {plan.next_command}" if plan.next_command else ""

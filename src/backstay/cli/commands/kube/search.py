@@ -37,8 +37,8 @@ lazy from backstay.resolve.point_in_time import period_of_opened
 lazy from backstay.sources import key_text
 
 _FOUND_NOTHING = 1
-_NO_MATCH = "no object matches"
-_SECRETS_HIDDEN = "the values of Secrets were not searched; to search them, remove --skip-secrets"
+_NO_MATCH = "no matching objects found"
+_SECRETS_HIDDEN = "Secret values were not searched; remove --skip-secrets to include them"
 
 
 class Hit(NamedTuple):
@@ -58,15 +58,22 @@ class Hit(NamedTuple):
     """
 )
 @kube_options
-@click.option("--namespace", "-n", help="Only objects of this namespace.")
-@click.option("--label", default="", metavar="LABELS", help="Objects with these labels: app=web,tier in (a,b),!old.")
-@click.option("--field", default="", metavar="FIELDS", help="Objects with these fields: spec.nodeName=node-a.")
-@click.option("--jsonpath", default="", metavar="PATH", help="Objects that have a value at this JSONPath.")
-@click.option("--ignore-case", is_flag=True, help="Ignore the difference between capital and small letters.")
-@click.option("--history", is_flag=True, help="Search all kept days and revisions, also deleted objects.")
-@click.option("--managed-fields", is_flag=True, help="Search metadata.managedFields too.")
-@click.option("--show-secrets", is_flag=True, help="Show the matching values of Secrets, not only their names.")
-@click.option("--skip-secrets", is_flag=True, help="Do not search the values of Secrets.")
+@click.option("--namespace", "-n", help="Search only objects in this namespace.")
+@click.option(
+    "--label",
+    default="",
+    metavar="LABELS",
+    help="Match objects by label selector, for example app=web,tier in (a,b),!old.",
+)
+@click.option(
+    "--field", default="", metavar="FIELDS", help="Match objects by field selector, for example spec.nodeName=node-a."
+)
+@click.option("--jsonpath", default="", metavar="PATH", help="Match objects that have a value at this JSONPath.")
+@click.option("--ignore-case", is_flag=True, help="Ignore case when matching.")
+@click.option("--history", is_flag=True, help="Search all retained backups and revisions, including deleted objects.")
+@click.option("--managed-fields", is_flag=True, help="Also search metadata.managedFields.")
+@click.option("--show-secrets", is_flag=True, help="Show matching Secret values instead of only their names.")
+@click.option("--skip-secrets", is_flag=True, help="Do not search Secret values.")
 @click.option(
     "--limit", type=click.IntRange(min=1), default=1000, show_default=True, help="Stop after this many matches."
 )
@@ -89,11 +96,11 @@ def command(
     limit: int,
     kube: KubeSettings,
 ) -> int | None:
-    """Find objects of SOURCE that meet all given conditions: TEXT, --label, --field and --jsonpath.
+    """Find objects in SOURCE that match all of the specified conditions: TEXT, --label, --field and --jsonpath.
 
-    With --label, --field or --jsonpath, a single argument after SOURCE is the TYPE, not the TEXT.
-    TEXT is also searched in the values of Secrets, in plain text and in base64, but these values are shown only with
-    --show-secrets. The exit status is 1 if nothing was found, or 3 if the newest saved state could not be read.
+    With --label, --field or --jsonpath, a single argument after SOURCE is interpreted as TYPE, not TEXT. Secret values are
+    also searched for TEXT, both as plain text and as base64, but are shown only with --show-secrets. The exit status is 1 if
+    there are no matches, or 3 if the latest saved state could not be read.
     """
     types, text = _words(words, has_others=bool(label or field or jsonpath))
     searches = _searches(text, label, field, jsonpath, ignore_case=ignore_case)
@@ -142,7 +149,7 @@ def _first_hits(call: Call, found: Iterator[Hit], limit: int) -> list[Hit]:
     hits = list(islice(found, limit))
     if len(hits) == limit:
         call.reporting.warn(
-            f"the search stopped after {limit} matches, and there may be more: to see them, raise --limit", limit=limit
+            f"the search stopped after {limit} matches; increase --limit to see any further matches", limit=limit
         )
     return hits
 
@@ -156,7 +163,7 @@ def _say_no_match(call: Call, objects: Objects, types: str, namespace: str | Non
     else:
         call.reporting.note(_NO_MATCH)
     if period := period_of_opened(objects, call.now()):
-        call.reporting.note(f"{period}; --history without --at searches all that is kept")
+        call.reporting.note(f"{period}; use --history without --at to search all retained data")
 
 
 def _is_there(objects: Objects, resources: list[Resource], namespace: str | None) -> bool:
@@ -173,9 +180,9 @@ def _has_secrets(objects: Objects, resources: list[Resource], namespace: str | N
 def _words(words: tuple[str, ...], *, has_others: bool) -> tuple[str, str]:
     if len(words) > 2 or (not words and not has_others):
         raise errors.Usage(
-            "the command needs one text to search for",
-            next_step="write the text last, and put it in quotes if it has spaces. A type such as `pods` may come before it. "
-            "To search without a text, use --label, --field or --jsonpath",
+            "exactly one search string is required",
+            next_step="specify the search string last, in quotes if it contains spaces, optionally preceded by a "
+            "type such as `pods`. To search without a string, use --label, --field or --jsonpath",
         )
     if len(words) == 2:
         return words[0], words[1]

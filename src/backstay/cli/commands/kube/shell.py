@@ -32,13 +32,13 @@ lazy from backstay.resolve.point_in_time import label_of_opened
     backstay kube shell backup.db --write-kubeconfig backup.kubeconfig
     """
 )
-@click.option("--show-secrets", is_flag=True, help="Let clients read Secrets; helm needs that.")
+@click.option("--show-secrets", is_flag=True, help="Allow clients to read Secrets, which helm requires.")
 @click.option(
     "--write-kubeconfig",
     "file",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="Run nothing: write the kubeconfig to this new file, and serve until Ctrl-C.",
+    help="Instead of running a command, write the kubeconfig to this new file and serve requests until you press Ctrl-C.",
 )
 @kube_options
 @source_argument(before_command=True)
@@ -46,10 +46,10 @@ lazy from backstay.resolve.point_in_time import label_of_opened
 def command(
     call: Call, *, source: str, words: tuple[str, ...], kube: KubeSettings, show_secrets: bool, file: Path | None
 ) -> int:
-    """Use kubectl, helm or k9s on SOURCE: serve it as a read-only Kubernetes API.
+    """Serve SOURCE as a read-only Kubernetes API for kubectl, helm or k9s.
 
-    Your shell, or COMMAND, runs with a KUBECONFIG for that API, and its exit status is returned. Your own kubeconfig is not
-    changed. Without --show-secrets, Secrets can be listed as a table, but not read.
+    The command runs your shell, or COMMAND, with KUBECONFIG pointing to that API, and returns its exit status. Your existing
+    kubeconfig is not modified. Without --show-secrets, Secrets can be listed as a table but cannot be read.
     """
     _check(call, words, file)
     with (
@@ -62,17 +62,18 @@ def command(
 def _check(call: Call, words: tuple[str, ...], file: Path | None) -> None:
     if file is not None and words:
         raise errors.Usage(
-            "--write-kubeconfig runs no command", next_step="give either --write-kubeconfig or a command"
+            "--write-kubeconfig cannot be combined with a command",
+            next_step="specify either --write-kubeconfig or a command",
         )
     if file is None and call.output is not Format.TABLE:
         raise errors.Usage(
-            "--output needs --write-kubeconfig, because otherwise the output is the command's",
-            next_step="to pass options to the command, write `--` before it",
+            "--output requires --write-kubeconfig, because the output is otherwise produced by the command that you run",
+            next_step="to pass options to the command, put `--` before it",
         )
     if words and shutil.which(words[0], path=call.environment.get("PATH")) is None:
         raise errors.Usage(
-            f"the program `{words[0]}` was not found",
-            next_step="install it, or give its path",
+            f"the command `{words[0]}` was not found",
+            next_step="install it or specify its path",
         )
 
 
@@ -94,7 +95,9 @@ async def _serve(
                     found = {"kubeconfig": str(kubeconfig), "context": context, "server": endpoint.url}
                     call.show(
                         found,
-                        lambda: f"{file} leads to {state}.\nIt is read-only. Ctrl-C ends it, and removes the file.",
+                        lambda: (
+                            f"{file} provides read-only access to {state}.\nPress Ctrl-C to stop serving and remove the file."
+                        ),
                     )
                     await stopped.get()
                 finally:
@@ -103,7 +106,7 @@ async def _serve(
             variables = {"KUBECONFIG": str(kubeconfig), "KUBECACHEDIR": str(private / "cache")}
             if not user_program.is_shell(words):
                 return await user_program.run(user_program.with_variables(words, call.environment, variables), stopped)
-            call.reporting.note(f"This shell has a read-only cluster: {state}. Ctrl-D leaves it.")
+            call.reporting.note(f"This shell is connected to a read-only cluster: {state}. Press Ctrl-D to exit.")
             return await user_program.run(
                 user_program.shell(words, call.environment, variables, context, private), stopped
             )

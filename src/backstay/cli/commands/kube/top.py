@@ -19,7 +19,10 @@ lazy from backstay.resolve.quota import quota_of
 lazy from backstay.text.values import size_text
 
 _ROWS_ON_TERMINAL = 3
-_REMEDY = "To shrink it, delete LIVE objects that nobody needs. `backstay defragment --compact` frees HISTORY and unused pages."
+_REMEDY = (
+    "To reduce the size, delete LIVE objects that are no longer needed. Run `backstay defragment --compact` to "
+    "reclaim HISTORY and unused pages."
+)
 
 
 @own_command(
@@ -31,17 +34,21 @@ _REMEDY = "To shrink it, delete LIVE objects that nobody needs. `backstay defrag
 )
 @kube_options
 @click.option(
-    "--limit", type=click.IntRange(min=1), default=10, help="Rows of each table. Default: 10, and 3 on a terminal."
+    "--limit",
+    type=click.IntRange(min=1),
+    default=10,
+    help="The number of rows in each table. Default: 10, or 3 if the output is a terminal.",
 )
 @source_argument()
 def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
-    """Show what fills SOURCE: kinds, namespaces, the largest objects, the most written ones, leases and events.
+    """Show what is using space in SOURCE: kinds, namespaces, the largest and most frequently written objects, leases and
+    events.
 
     SOURCE is a backup, a data directory or `live` (the running etcd).
 
-    The column LIVE counts existing objects: delete those that nobody needs. The column HISTORY counts older revisions and deleted
-    objects, which a compaction can remove. etcd's file also contains free pages;
-    `backstay defragment` returns them to the disk.
+    The LIVE column counts existing objects; to reduce it, delete objects that are no longer needed. The HISTORY column counts
+    older revisions and deleted objects, which compaction removes. etcd's database file also contains free pages, which you
+    can reclaim with `backstay defragment`.
     """
     is_default = click.get_current_context().get_parameter_source("limit") is ParameterSource.DEFAULT
     if is_default and call.output is Format.TABLE and not call.reporting.shows_rows:
@@ -52,8 +59,8 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
         state = state_of_opened(objects)
     if state is not None and state.is_archived:
         call.reporting.note(
-            "HISTORY counts every change since the backup, even if etcd has compacted it, and the size of the database file is "
-            "that of the backup"
+            "HISTORY includes every change since the backup, even if etcd has compacted it, and the database file "
+            "size is as of the backup"
         )
     plain = {**_top_plain(usage), "file_bytes": file_bytes, "quota_bytes": quota}
     call.show(
@@ -62,7 +69,7 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
 
 
 def _file_text(file_bytes: int, quota: int | None) -> str:
-    limit = "" if quota is None else f"; its quota is {size_text(quota)}" if quota else "; it has no quota"
+    limit = "" if quota is None else f"; quota: {size_text(quota)}" if quota else "; no quota"
     return f"database file: {size_text(file_bytes)}{limit}"
 
 
@@ -93,8 +100,8 @@ def _top_text(usage: Usage) -> str:
     compacted = "never compacted" if usage.compact_revision is None else f"compacted at {usage.compact_revision}"
     events = usage.events
     parts = [
-        f"revision {usage.revision}, {compacted}: {total.live} keys of {size_text(total.live_bytes)}, and {total.history} "
-        f"superseded or deleted revisions of {size_text(total.history_bytes)}",
+        f"revision {usage.revision}, {compacted}: {total.live} keys ({size_text(total.live_bytes)}) and "
+        f"{total.history} superseded or deleted revisions ({size_text(total.history_bytes)})",
         shares("KIND", usage.kinds),
         shares("NAMESPACE", usage.namespaces),
         columns(("LARGEST", "BYTES"), [(name_cell(name, 9), size_text(size)) for name, size in usage.largest]),
@@ -102,9 +109,9 @@ def _top_text(usage: Usage) -> str:
             ("MOST WRITTEN", "TIMES", "STORED"),
             [(name_cell(name, 16), *counts) for name, *counts in usage.most_written],
         ),
-        f"leases: {usage.leases} with {usage.leased_keys} keys; "
-        f"events: {events.live} live, {events.history} superseded or expired, "
-        f"{(events.live + events.history) / max(1, total.live + total.history):.1%} of all writes that are stored",
+        f"leases: {usage.leases} with {usage.leased_keys} keys; events: {events.live} live, {events.history} "
+        f"superseded or expired, {(events.live + events.history) / max(1, total.live + total.history):.1%} of all "
+        "stored writes",
     ]
     first, *tables, last = parts
     return "\n\n".join([paragraph(first, indent=""), *tables, paragraph(last, indent="")])

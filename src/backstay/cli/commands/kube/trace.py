@@ -36,12 +36,12 @@ _TRACE_COLOURS = {"created": "green", "deleted": "red", "changed": "yellow", "fo
 @kube_options
 @click.option("--namespace", "-n", default="default", show_default=True, help="The namespace of the object.")
 @click.option(
-    "--for", "duration", type=Duration(), metavar="DURATION", help="How long to watch, if the source is `live`."
+    "--for", "duration", type=Duration(), metavar="DURATION", help="How long to watch if the source is `live`."
 )
 @click.option(
     "--until",
     type=click.Choice(["ready", "deleted"]),
-    help="With `live`: stop watching when the object is ready, or deleted; the exit status is 3 if that does not happen.",
+    help="With `live`, stop watching once the object is ready or deleted. Exits with status 3 if the condition is not met.",
 )
 @source_argument(before_type=True)
 @click.argument("kind", metavar="KIND")
@@ -57,10 +57,10 @@ def trace(
     until: str | None,
     kube: KubeSettings,
 ) -> int | None:
-    """Follow an object, what it owns, and the Events about them: every revision, who wrote it, and what changed.
+    """Follow an object, the objects that it owns and their Events, showing the author and changes of each revision.
 
-    With `live` it continues until --for, --until or Ctrl-C ends it, and the object need not exist yet. Other sources show all
-    stored revisions since the last compaction.
+    With `live`, the command keeps watching until the --for duration elapses, the --until condition is met or you press
+    Ctrl-C. The object does not have to exist yet. For other sources, it shows all revisions stored since the last compaction.
     """
     plain: list[Plain] = []
     is_reached = False
@@ -74,12 +74,11 @@ def trace(
             steps = new_steps(objects.source, objects, story, wanted, seconds=seconds)
             ends = [f"it is {until}"] * bool(until) + [f"{duration} have passed"] * bool(duration)
             end = " or ".join([*ends, "you press Ctrl-C"])
-            call.reporting.note(
-                f"watching {wanted} since revision {objects.revision}: waiting for changes, until {end}"
-            )
+            call.reporting.note(f"watching {wanted} for changes after revision {objects.revision} until {end}")
             if any(objects.objects(Choice(resource, scope or None, name))):
                 call.reporting.note(
-                    "it exists already, so only new changes appear; `backstay kube history` shows the earlier ones"
+                    "the object already exists, so only new changes are shown; use `backstay kube history` to see "
+                    "earlier changes"
                 )
         else:
             steps = stored_steps(objects, story, wanted)

@@ -34,13 +34,14 @@ _ALL_LEVELS = 64
     show_default=True,
     help="Show this many levels of the key hierarchy.",
 )
-@click.option("--names", is_flag=True, help="Show all levels, down to the names of objects.")
+@click.option("--names", is_flag=True, help="Show all levels, down to individual object names.")
 @source_argument()
 @click.argument("selection", required=False, default="", metavar="[PREFIX|GLOB]")
 def tree(call: Call, *, source: str, selection: str, depth: int, names: bool, kube: KubeSettings) -> None:
-    """Draw the hierarchy of the keys in SOURCE, with the number of keys and the bytes of their values at each node.
+    """Show the keys in SOURCE as a tree, with the key count and total value size of each node.
 
-    PREFIX selects keys like in `backstay keys`. With -o json, every node has a `path`, and its children in `below`.
+    PREFIX selects keys in the same way as in `backstay keys`. With -o json, each node has a `path` field and lists its
+    children in `below`.
     """
     with kube.open(source, call.reporting) as objects:
         with call.reporting.waiting("counting"):

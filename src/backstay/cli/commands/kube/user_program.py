@@ -24,12 +24,11 @@ _FROM_THE_TERMINAL = (signal.SIGINT, signal.SIGQUIT)
 """The program gets these signals too, and decides whether it ends."""
 _KILLED = 128
 _KNOWN_SHELLS = ("bash", "zsh", "fish", "sh", "dash", "ash")
-_WITHOUT_ALIASES = """for name in kubectl k oc helm k9s; do
-    case $(alias $name 2>/dev/null) in *--kube*|*--context*|*KUBECONFIG*|*sudo*|*microk8s*)
-        unalias $name; echo "The alias $name is off in this shell, because it could reach a real cluster." >&2
-    esac
-done
-"""
+_WITHOUT_ALIASES = (
+    "for name in kubectl k oc helm k9s; do\n    case $(alias $name 2>/dev/null) in "
+    '*--kube*|*--context*|*KUBECONFIG*|*sudo*|*microk8s*)\n        unalias $name; echo "The alias $name is disabled '
+    'in this shell because it could reach a real cluster." >&2\n    esac\ndone\n'
+)
 _EXPANDING_PROMPTS = {"bash": "shopt -s promptvars", "zsh": "setopt prompt_subst"}
 _ELSEWHERE = "(NOT THE BACKUP) "
 _UNSAFE_IN_A_PROMPT = re.compile(r"[^\w.:@+-]", re.ASCII)
@@ -118,7 +117,7 @@ async def run(program: Program, caught: asyncio.Queue[signal.Signals]) -> int:
         child = await asyncio.create_subprocess_exec(*program.words, env=program.environment)
     except OSError as problem:
         raise errors.Usage(
-            f"the program `{program.words[0]}` cannot be started", why=problem.strerror or str(problem)
+            f"the command `{program.words[0]}` could not be started", why=problem.strerror or str(problem)
         ) from problem
 
     async def pass_on() -> None:

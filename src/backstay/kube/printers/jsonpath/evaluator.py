@@ -175,5 +175,5 @@ def _compares(sign: str, left: Any, right: Any) -> bool:
 
 
 def _kind(value: Any) -> str:
-    names = {dict: "a map", list: "a list", str: "text", bool: "a boolean", int: "a whole number", float: "a number"}
+    names = {dict: "a map", list: "a list", str: "text", bool: "a boolean", int: "an integer", float: "a number"}
     return names.get(type(value), "null")

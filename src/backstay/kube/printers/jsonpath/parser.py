@@ -70,9 +70,9 @@ def relaxed(text: str) -> str:
     found = _RELAXED.fullmatch(text)
     if found is None:
         raise FormatError(
-            f"{text!r} is not a path",
+            f"{text!r} is not a valid path",
             offset=0,
-            why="a path is written 'name1.name2', '.name1.name2' or '{.name1.name2}'",
+            why="the expected format is 'name1.name2', '.name1.name2' or '{.name1.name2}'",
         )
     return f"{{.{found[1] or found[2]}}}"
 
