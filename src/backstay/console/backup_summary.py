@@ -27,17 +27,17 @@ from backstay.repository.notes.verification_results import rank
 _NIGHT = timedelta(hours=6)
 """A night begins this long before midnight and ends this long after it, in UTC."""
 _PROOFS = {
-    "drilled": "A real etcd started on it",
+    "drilled": "A real etcd was started from it",
     "rebuilt": "It was restored to a file",
     "coherent": "Every byte was verified",
     "authentic": "Every byte was verified",
     "intact": "Every byte was verified",
 }
 _FLAWS = {
-    BACKUP_UNREADABLE.code: "cannot decrypt its own values",
-    SNAPSHOT_STALE.code: "may lack the newest writes",
-    BACKUP_INCOMPLETE.code: "lacks a file",
-    BACKUP_DIVERGED.code: "came from a member with different data",
+    BACKUP_UNREADABLE.code: "contains values that cannot be decrypted",
+    SNAPSHOT_STALE.code: "may be missing the latest writes",
+    BACKUP_INCOMPLETE.code: "is missing a file",
+    BACKUP_DIVERGED.code: "was taken from a member with inconsistent data",
 }
 LARGE_LOSS = 0.05
 """If at least this share of the keys was deleted between two backups, the console links to the comparison.
@@ -91,33 +91,35 @@ def _codes(status: ClusterStatus | None) -> set[str]:
 def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Headline:
     codes = _codes(status)
     if COPY_TAMPERED.code in codes:
-        return Headline("The backups are damaged, or somebody changed them", code=COPY_TAMPERED.code)
+        return Headline("The backups are corrupt or have been tampered with", code=COPY_TAMPERED.code)
     if status is not None and status.retired is not None:
         return Headline(f"The cluster was {retirement_text(status.retired, now)}", next(reversed(backups), None))
     if not backups:
         is_elsewhere = status is not None and any(copy.is_elsewhere for copy in status.copies)
         is_unread = (is_elsewhere or COPY_UNREACHABLE.code in codes) and NOTHING_SAVED.code not in codes
-        return Headline("The backups cannot be read" if is_unread else "There is no backup", code=NOTHING_SAVED.code)
+        return Headline("The backups cannot be read" if is_unread else "No backups exist", code=NOTHING_SAVED.code)
     newest, failed = backups[-1], failed_ids(status)
     if newest.id in failed:
-        return Headline(f"{_subject(newest, now, 'The newest')} is damaged", newest, VERIFICATION_FAILED.code)
+        return Headline(f"{_subject(newest, now, 'The latest')} is corrupt", newest, VERIFICATION_FAILED.code)
     if BACKUP_IN_FUTURE.code in codes:
-        return Headline("The newest backup has a time in the future: a clock is wrong", newest, BACKUP_IN_FUTURE.code)
+        return Headline(
+            "The latest backup has a timestamp in the future; check the system clocks", newest, BACKUP_IN_FUTURE.code
+        )
     if status is not None and status.newest is not None and RPO_BREACHED.code in codes:
         return Headline(f"No backup for {span(now - status.newest)}", newest, RPO_BREACHED.code)
     for code, phrase in _FLAWS.items():
         if code in codes:
-            return Headline(f"{_subject(newest, now, 'The newest')} {phrase}", newest, code)
+            return Headline(f"{_subject(newest, now, 'The latest')} {phrase}", newest, code)
     best = _of_last_night([backup for backup in backups if backup.id not in failed], now) or newest
     if rank(best.level) > 0:
-        found = Headline(f"{_subject(best, now, 'The newest')} is good", best)
+        found = Headline(f"{_subject(best, now, 'The latest')} is verified", best)
     else:
-        found = Headline("The newest backup is not verified yet", newest, is_verified=False)
+        found = Headline("The latest backup has not been verified yet", newest, is_verified=False)
     if failed:
         damaged = next((backup for backup in reversed(backups) if backup.id in failed), None)
         # `backups` does not have those of other storages.
-        which = "another backup" if damaged is None else f"the backup of {moment(damaged.time, now)}"
-        return found._replace(sentence=f"{found.sentence}, but {which} is damaged", code=VERIFICATION_FAILED.code)
+        which = "another backup" if damaged is None else f"the backup from {moment(damaged.time, now)}"
+        return found._replace(sentence=f"{found.sentence}, but {which} is corrupt", code=VERIFICATION_FAILED.code)
     return found
 
 

@@ -48,15 +48,20 @@ def archived_deletions(
         status = visit.site.status_of(visit.dataset)
         if status is None or status.archived is None or not last.is_running:
             return []
-        details = "This page compares two states. A search also finds what came and went between them, or earlier."
+        details = (
+            "This page compares two points in time. A search also finds objects that were created and deleted "
+            "between them, or deleted earlier."
+        )
         between = {"from": first.name, "to": LIVE, "ns": visit.given("ns"), "search": "1"}
-        return [Notice(title="Search all kept days", details=details, steps=(), between=between, tone=Tone.UNKNOWN)]
+        return [
+            Notice(title="Search all retained backups", details=details, steps=(), between=between, tone=Tone.UNKNOWN)
+        ]
     try:
         incident = last_incident(visit, present, is_running=last.is_running)
     except errors.KeyUnavailable:
         return []  # the page says that it needs a key for the earlier days
     except errors.BackstayError as problem:
-        visit.remark(f"Earlier days were not searched for deletions: {problem.what}.")
+        visit.remark(f"Earlier backups were not searched for deletions: {problem.what}.")
         return []
     told = {one.deletion.key.encode() for one in listed}
     notices = [
@@ -74,7 +79,7 @@ def archived_deletions(
 def _notice_of_undone(visit: Visit, incident: Incident) -> Notice:
     between = {"from": incident.before, "to": incident.after, "ns": visit.given("ns")} if incident.after else {}
     return Notice(
-        title="The last deletion has been undone",
+        title="The most recent deletion has been undone",
         details=f"The {incident.undone}. These objects exist again.",
         steps=(),
         between=between,
@@ -85,8 +90,8 @@ def _notice_of_undone(visit: Visit, incident: Incident) -> Notice:
 def _notice_of_objects(visit: Visit, lost: LostObjects, present: Moment) -> Notice:
     return Notice(
         title=f"Deleted: {summary(lost.objects)}",
-        details="This command restores the last stored state before that.",
-        steps=[("Bring it back", named_back(visit, naming(lost.objects), Moment(lost.at)))],
+        details="This command restores the last saved state before the deletion.",
+        steps=[("Restore", named_back(visit, naming(lost.objects), Moment(lost.at)))],
         between={"from": lost.at, "to": present.name},
         tone=Tone.WARNING,
     )
@@ -101,7 +106,7 @@ def largest_deletions(site: Site, dataset: Dataset, status: ClusterStatus | None
     if others := listed[MOST_SHOWN:]:
         title = counted(len(others), "smaller deletion")
         notices.append(
-            Notice(title=title, details="The page Changes lists them.", steps=(), between={}, tone=Tone.WARNING)
+            Notice(title=title, details="See the Changes page for the list.", steps=(), between={}, tone=Tone.WARNING)
         )
     return notices
 
@@ -121,7 +126,7 @@ def deletion_notice(site: Site, dataset: Dataset, listed: ListedDeletion, now: d
     return Notice(
         title=f"Deleted: {listed.what}",
         details=f"It was {'deleted ' if deletion.time else ''}{listed.when(now)}. {listed.details(now)}",
-        steps=[("Bring it back", command)],
+        steps=[("Restore", command)],
         between=between,
         tone=Tone.WARNING,
     )

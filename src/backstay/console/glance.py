@@ -71,7 +71,7 @@ def etcd_verdict(members: Sequence[MemberHealth] | BackstayError | None, status:
 
 def _members_verdict(members: Sequence[MemberHealth] | BackstayError | None) -> Verdict:
     if members is None:
-        return Verdict(Tone.UNKNOWN, "Not asked from this host")
+        return Verdict(Tone.UNKNOWN, "Not checked from this host")
     if isinstance(members, BackstayError):
         return Verdict(Tone.BAD, _capitalized(members.what))
     rows = list(map(member_row, members))
@@ -91,7 +91,7 @@ def notice(event: Event, backups: Sequence[Backup], now: datetime) -> Notice:
     if event.is_over:
         title, details, tone = event.sentence(now), event.protection(now), Tone.WARNING
     else:
-        title, details, tone = event.what(), f"It happened {event.when(now)}. {event.protection(now)}", Tone.BAD
+        title, details, tone = event.what(), f"This occurred {event.when(now)}. {event.protection(now)}", Tone.BAD
     return Notice(title=_capitalized(title), details=details, steps=event.steps(), between=between, tone=tone)
 
 
@@ -99,10 +99,12 @@ def undelivered_notices(status: ClusterStatus | None) -> Iterator[Notice]:
     """A notice for each receiver that did not get its last alert."""
     if status is None:
         return
-    steps = [("Try again", suggest(OWN, "sudo backstay config check --test-alert"))]
+    steps = [("Send a test alert", suggest(OWN, "sudo backstay config check --test-alert"))]
     for alert in status.undelivered:
         details = f"{_capitalized(alert.sentence(status.now))}."
-        yield Notice(title="Alerts are not delivered", details=details, steps=steps, between={}, tone=Tone.WARNING)
+        yield Notice(
+            title="Alerts are not being delivered", details=details, steps=steps, between={}, tone=Tone.WARNING
+        )
 
 
 def _capitalized(sentence: str) -> str:

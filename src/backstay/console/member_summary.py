@@ -26,7 +26,7 @@ def member_row(found: MemberHealth) -> Row:
     member, health = found
     status = None if health is None else health.status
     if health is None:
-        trouble = "it has no address that this host can use" if member.client_urls else "it has not started yet"
+        trouble = "none of its addresses can be used from this host" if member.client_urls else "it has not started yet"
     elif health.problem is not None and not (member.is_learner and status is not None):  # a learner refuses reads
         trouble = str(health.problem)
     else:
@@ -40,7 +40,7 @@ def members_heading(rows: Sequence[Row]) -> str:
     silent, troubled = sum(row.status is None for row in rows), sum(bool(row.trouble) for row in rows)
     members = counted(len(rows), "member")
     if silent:
-        return f"{silent} of {members} {plural(silent, 'does', 'do')} not answer"
+        return f"{silent} of {members} {plural(silent, 'is', 'are')} not responding"
     if troubled:
-        return f"{troubled} of {members} {plural(troubled, 'has', 'have')} a problem"
+        return f"{troubled} of {members} {plural(troubled, 'is', 'are')} unhealthy"
     return "The only member is healthy" if len(rows) == 1 else f"All {members} are healthy"

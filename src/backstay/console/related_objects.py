@@ -45,20 +45,20 @@ def relatives(
             text(reference, "apiVersion").rpartition("/")[0],
             text(reference, "kind"),
             text(reference, "name"),
-            ", its owner",
+            " (owner)",
         )
     resource = identity.group, identity.resource
     if resource in _NAMED:
         path, kind = _NAMED[resource]
         add_object("", kind, text(item, *path), "")
     if resource == ("", "nodes"):
-        add_list("Its Pods", kind="pods", q=f"spec.nodeName={identity.name}")
+        add_list("Pods", kind="pods", q=f"spec.nodeName={identity.name}")
     elif selector := _selector(identity, item):
-        add_list("Its Pods", kind="pods", ns=identity.namespace, q=selector)
+        add_list("Pods", kind="pods", ns=identity.namespace, q=selector)
     if resource == ("", "namespaces"):
-        add_list("Its objects", ns=identity.name)
+        add_list("Objects", ns=identity.name)
     elif uid := text(item, "metadata", "uid"):
-        add_list("Objects that name it as their owner or subject", ns=identity.namespace, q=uid, values="1")
+        add_list("Objects that refer to it as an owner or subject", ns=identity.namespace, q=uid, values="1")
     return found
 
 

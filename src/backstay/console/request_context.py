@@ -126,7 +126,7 @@ class Visit:
             raise errors.Usage(
                 f"`{text}` is not {what}",
                 where=name,
-                next_step=f"write a whole number after `{name}=` in the address",
+                next_step=f"set `{name}=` in the URL to an integer",
             )
         return int(text or 0)
 
@@ -144,7 +144,7 @@ class Visit:
         state = self.site.newest(self.dataset)
         for omission in state.omissions:
             reason = omission.reason.replace("add --identity", "restart the console with --identity")
-            self.remark(f"The newest saved changes may be missing: {reason}.")
+            self.remark(f"The latest saved changes may be missing: {reason}.")
         return self._moment_of_state(state)
 
     @property
@@ -242,7 +242,7 @@ class Visit:
             steps += [("next write →", revision + 1)] if moment.revision else []
             written = address(self.dataset.name, "changes", **{"from": revision - 1, "to": revision})
             links = [(label, self.here(rev=number)) for label, number in steps]
-            return [*links, ("what this write changed", written)] if revision > 1 else links
+            return [*links, ("changes in this write", written)] if revision > 1 else links
         backups = self.site.backups(self.dataset)
         index = next((number for number, backup in enumerate(backups) if backup.id == moment.backup.id), 0)
         shown = moment.backup
@@ -253,7 +253,7 @@ class Visit:
         links = [(label, self.here(at=backup.at, rev=None)) for label, backup in found]
         newest = self.dataset.newest
         if not after and (newest is None or newest.revision != moment.number):
-            links.append(("newest saved state →", self.here(at=None, rev=None)))
+            links.append(("latest saved state →", self.here(at=None, rev=None)))
         return links
 
     def earlier(self) -> list[tuple[str, str]]:
@@ -389,9 +389,9 @@ class Visit:
         if backups := self.site.backups(self.dataset):
             return backups
         raise errors.PointNotFound(
-            "the repository does not contain a backup yet",
+            "the repository does not contain any backups yet",
             where=self.dataset.source,
-            next_step=advice("make the first backup with `backstay backup REPO`"),
+            next_step=advice("take the first backup with `backstay backup REPO`"),
         )
 
     def _moment_of_state(self, state: SavedState) -> Moment:
@@ -440,7 +440,7 @@ class Visit:
             revision = dated_revision(state.objects, wanted, self.site.clock.now())
         if revision is None:
             raise problem or errors.PointNotFound(
-                f"no revision of `{self.dataset.name}` is known for the time `{wanted}`",
-                next_step="go back to the previous page, and choose a revision on the scale at its top",
+                f"no revision of `{self.dataset.name}` was found for the time `{wanted}`",
+                next_step="go back to the previous page and select a revision on the timeline at the top",
             )
         raise RedirectRequired(self._address_of(name, moment._replace(revision=revision)))

@@ -102,10 +102,10 @@ class Console:
             listener = socket.create_server((HOST, port))
         except OSError as problem:
             raise errors.ListeningFailed(
-                f"port {port} cannot be used",
+                f"cannot listen on port {port}",
                 where=f"{HOST}:{port}",
                 why=problem.strerror or str(problem),
-                next_step="choose another port with --port, or a free one with --port 0",
+                next_step="specify a different port with --port, or use --port 0 to pick a free one",
             ) from problem
         return await self.listen_on(listener)
 
@@ -276,8 +276,8 @@ def answer_to(site: Site, cache: StateCache, request: Request) -> Answer:
         return problem_page(site, cache, parts, query, problem)
     if isinstance(answer, Output) and answer.form not in _FORMS:
         unknown = errors.Usage(
-            f"the console cannot show this page in the format `{answer.form}`",
-            next_step="write `as=json` or `as=yaml` in the address of the page",
+            f"this page is not available in the format `{answer.form}`",
+            next_step="use `as=json` or `as=yaml` in the URL",
         )
         return problem_page(site, cache, parts, query, unknown)
     return answer

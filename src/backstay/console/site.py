@@ -217,7 +217,7 @@ class Site:
         except errors.BackstayError as problem:  # a backup before a corrupt manifest can still be opened by its ID
             if not backups:
                 raise
-            omission = Omission(f"newer changes may exist, but cannot be read: {problem.what}")
+            omission = Omission(f"newer changes may exist but cannot be read: {problem.what}")
             state = replace(self.saved_state(dataset, backups[-1].id), omissions=(omission,))
         now = self.clock.monotonic()
         dataset.newest, dataset.newest_until = state, now + min(FRESH_SECONDS, _REUSE_FACTOR * (now - began))
@@ -403,7 +403,7 @@ def _located(source: str, access: Access) -> tuple[str, Access]:
     """Return the location of a repository and the access to it. Raises `RepositoryMissing`."""
     found = find_repository(source, access)
     if found is None:  # such as an empty mount point
-        raise errors.RepositoryMissing("there is no repository at this location", where=source)
+        raise errors.RepositoryMissing("no repository was found at this location", where=source)
     return found[0], found[2]
 
 
@@ -440,9 +440,9 @@ def datasets_of(source: str, access: Access, cluster: str, options: Options) -> 
     location, point, access = found
     if point:
         raise errors.Usage(
-            f"the console opens a whole repository, not the single backup `{point}`",
+            f"the console opens an entire repository, not a single backup such as `{point}`",
             where=source,
-            next_step=f"omit `@{point}`, and choose the backup in the browser",
+            next_step=f"omit `@{point}` and select the backup in the browser",
         )
     with opened_repository(location, access, SilentReporter(), read_only=True) as repository:
         clusters = sorted({manifest.cluster for manifest in read_catalogue(repository).of_cluster(cluster)})

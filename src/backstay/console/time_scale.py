@@ -70,7 +70,7 @@ def _share(text: str) -> float:
         return min(1.0, max(0.0, float(text)))
     except ValueError:
         raise errors.Usage(
-            f"`{text}` is not a position on the time scale",
+            f"`{text}` is not a valid position on the timeline",
             where="place",
-            next_step="write a number from 0 to 1 after `place=` in the address",
+            next_step="set `place=` in the URL to a number between 0 and 1",
         ) from None

@@ -13,7 +13,7 @@ from backstay.kube.safe_access import mapping
 from backstay.kube.values import JsonObject
 from backstay.sources.key_text import hex_lines
 
-HIDDEN = "(a Secret: its value is hidden)"
+HIDDEN = "(Secret value hidden)"
 _PREVIEW = 80
 MOST_LINES = 5000
 _MOST_CHARACTERS = 1 << 20

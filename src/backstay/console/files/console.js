@@ -11,7 +11,7 @@ function complete(part) {
         button.textContent = "Copied";
       } catch { // some browsers refuse this: select the command, so that the visitor can copy it
         getSelection().selectAllChildren(code);
-        button.textContent = "Now press Ctrl-C";
+        button.textContent = "Press Ctrl-C to copy";
       }
       setTimeout(() => { button.textContent = "Copy"; }, 1500);
     });
@@ -24,7 +24,7 @@ complete(document);
 // Phones have no mouse that could rest on a time, so the footer compares UTC with the visitor's clock.
 const ahead = -new Date().getTimezoneOffset() / 60;
 const zone = document.querySelector(".zone");
-if (zone && ahead) zone.textContent += `; your clock shows ${Math.abs(ahead)} h ${ahead > 0 ? "more" : "less"}`;
+if (zone && ahead) zone.textContent += `; your local time is ${Math.abs(ahead)} h ${ahead > 0 ? "ahead" : "behind"}`;
 
 // The address in the address bar keeps its meaning, also after the next backup.
 const permanent = document.querySelector("link[rel=canonical]");

@@ -221,24 +221,30 @@ def _promise(status: ClusterStatus | None) -> Iterator[Kept]:
     promised, lost, rebuilt = status.promised, status.lost_now, status.rebuilt
     if lost is not None:
         allowed = status.rpo
-        following = f"; the next backup is at {moment(status.next_start)}" if status.next_start is not None else ""
+        following = f"; next backup at {moment(status.next_start)}" if status.next_start is not None else ""
         yield Kept(
-            "Lost if etcd broke now", span(lost), _share(lost, allowed), f"{_of(allowed)}{following}".removeprefix("; ")
+            "Data loss if etcd failed now",
+            span(lost),
+            _share(lost, allowed),
+            f"{_of(allowed)}{following}".removeprefix("; "),
         )
     if status.archived is not None:
-        yield Kept("Every change until", moment(status.archived), None, "in the archive")
+        yield Kept("Changes archived up to", moment(status.archived), None, "in the change archive")
     if rebuilt is not None and rebuilt.seconds is not None:
         took, allowed = timedelta(seconds=rebuilt.seconds), promised.rto if promised is not None else None
-        measured = f"on {day(rebuilt.time)}. A recovery also has to restart the control plane"
+        measured = f"measured on {day(rebuilt.time)}. A full recovery must also restart the control plane"
         yield Kept(
-            "The last drill took", span(took), _share(took, allowed), "; ".join(filter(None, (_of(allowed), measured)))
+            "Duration of last restore test",
+            span(took),
+            _share(took, allowed),
+            "; ".join(filter(None, (_of(allowed), measured))),
         )
     elif promised is not None:
-        yield Kept("The last drill", "none yet", 1.0, f"{span(promised.rto)} promised")
+        yield Kept("Last restore test", "none yet", 1.0, f"RTO: {span(promised.rto)}")
     answering = [copy for copy in status.copies if copy.state is not None]
     if promised is not None and status.copies:
         sites = sorted({copy_status.place.site for copy_status in answering if copy_status.place.site})
-        where = f"in {', '.join(sites)}" if sites else "can be read"
+        where = f"in {', '.join(sites)}" if sites else "accessible"
         yield Kept(
             "Repositories", f"{len(answering)} of {len(status.copies)}", len(answering) / len(status.copies), where
         )
@@ -249,4 +255,4 @@ def _share(value: timedelta, allowed: timedelta | None) -> float | None:
 
 
 def _of(allowed: timedelta | None) -> str:
-    return f"of {span(allowed)} promised" if allowed is not None else ""
+    return f"objective: {span(allowed)}" if allowed is not None else ""

@@ -12,7 +12,7 @@ from backstay.kube.compare import Change
 from backstay.kube.values import Identity
 from backstay.sources import key_bytes, key_text
 
-_VERBS = {Change.RECREATED: "created again"}
+_VERBS = {Change.RECREATED: "recreated"}
 
 
 class Entry(NamedTuple):
@@ -31,9 +31,9 @@ def wanted_change(visit: Visit) -> Change | None:
     except ValueError:
         known = ", ".join(change.value for change in Change)
         raise errors.Usage(
-            f"`{visit.given('list')}` is not a kind of change",
+            f"`{visit.given('list')}` is not a valid change type",
             where="list",
-            next_step=f"write one of {known} after `list=`",
+            next_step=f"set `list=` to one of {known}",
         ) from None
 
 

@@ -127,7 +127,7 @@ def compare(before: State, after: State, selection: Selection) -> Comparison:
 
 
 def _heading(found: Comparison, wanted: str) -> str:
-    where = f" below {wanted}" if wanted else ""
+    where = f" under {wanted}" if wanted else ""
     if found.deleted:
         return f"{counted(len(found.deleted), 'key was', 'keys were')} deleted{where}"
     return without_deletions(found.counts, "key", where)
@@ -135,11 +135,11 @@ def _heading(found: Comparison, wanted: str) -> str:
 
 def without_deletions(counts: Counter[Change], noun: str, where: str) -> str:
     """The heading of a comparison without a deletion. Its number is one of the numbers below it."""
-    verbs = {Change.CHANGED: "changed", Change.RECREATED: "been created again", Change.CREATED: "been created"}
+    verbs = {Change.CHANGED: "changed", Change.RECREATED: "been recreated", Change.CREATED: "been created"}
     for change, verb in verbs.items():
         if counts[change]:
-            return f"{counted(counts[change], f'{noun} has', f'{noun}s have')} {verb}{where}, and none was deleted"
-    return f"Nothing was deleted or changed{where}"
+            return f"{counted(counts[change], f'{noun} has', f'{noun}s have')} {verb}{where}, and none deleted"
+    return f"No deletions or changes{where}"
 
 
 def _folders(visit: Visit, deleted: Sequence[bytes]) -> list[Folder]:

@@ -41,10 +41,10 @@ from backstay.text.values import Revision
 MOST_ROWS = 200
 _MOST_FIELDS = 3
 _NAMED = 4
-_NOBODY_KNOWN = "etcd does not store who deleted something; the API server’s audit log does."
+_NOBODY_KNOWN = "etcd does not record who deleted an object; check the API server’s audit log."
 _OTHER_CLUSTER = (
-    "The running etcd looks like another cluster",
-    "To choose an etcd, start the console with --endpoints.",
+    "The running etcd appears to be a different cluster",
+    "To select an etcd cluster, start the console with --endpoints.",
 )
 _SIGNS = {
     Change.CREATED: ("+", "new"),
@@ -118,7 +118,7 @@ def page(visit: Visit) -> Answer:
     if not visit.given("from") and (answer := _without_key(visit)) is not None:
         return answer
     if (states := compared_states(visit)) is None:
-        return visit.page("one_state.html", "There is only one readable state", current="changes")
+        return visit.page("one_state.html", "Only one point in time is available", current="changes")
     first, last = states
     wanted = visit.given("ns")
     where = ("-n", wanted) if wanted else ()
@@ -130,7 +130,7 @@ def page(visit: Visit) -> Answer:
     lacks_key = last.is_running and any(backup.keys is None for backup in visit.site.backups(visit.dataset))
     with visit.states(first, last) as (before, after):
         if lacks_key:
-            visit.remark("To see what was deleted before the newest backup, start the console with --identity FILE.")
+            visit.remark("To see what was deleted before the latest backup, start the console with --identity FILE.")
         visit.dataset.has_objects = after.has_objects or before.has_objects
         if not visit.dataset.has_objects:
             return _keys(visit, before, after, first, last)
@@ -180,7 +180,7 @@ def page(visit: Visit) -> Answer:
         heading = f"{counted(found.restored, 'deleted object has', 'deleted objects have')} been restored"
     elif first.backup is not None and not doubt and not found.counts[Change.DELETED]:
         since = f"{moment(first.time)} UTC" if first.time else f"revision {first.number:,}"
-        heading += f" since {since}" if last.is_running else " between these two states"
+        heading += f" since {since}" if last.is_running else " between these two points in time"
     return visit.page(
         "changes.html", heading, **frame, notices=[*_notices(visit, earlier), *archived],
         heading=heading, details=details, found=found, is_other_cluster=bool(doubt),
@@ -217,7 +217,7 @@ def _without_key(visit: Visit) -> Answer | None:
         return None
     if not (listed := _listed_deletions(visit)):
         return None
-    details = "Single objects were not compared. For that, start the console with --identity FILE."
+    details = "Individual objects were not compared. To compare them, start the console with --identity FILE."
     return visit.page(
         "deletions.html", _heading_of_week(listed), current="changes", details=details, notices=_notices(visit, listed)
     )
@@ -293,7 +293,7 @@ def _when(found: Moments | None, first: Moment, last: Moment) -> str:
         return ""
     if last.time is None or last.time < earliest:
         return f"After {full_moment(earliest)}. "
-    return f"It happened {estimate(stamp(earliest), stamp(last.time))} UTC. "
+    return f"This occurred {estimate(stamp(earliest), stamp(last.time))} UTC. "
 
 
 def _difference(change: ObjectChange) -> Difference:
@@ -372,10 +372,10 @@ def _sort_key(identity: Identity) -> tuple[bool, int]:
 def _row(visit: Visit, first: Moment, last: Moment, difference: Difference) -> Row:
     sign, tone = _SIGNS[difference.change]
     identity, target = difference.identity, target_of(visit, difference.entry, first, last)
-    event = {Change.RECREATED: "deleted and created again"}.get(difference.change, difference.change.value)
+    event = {Change.RECREATED: "deleted and recreated"}.get(difference.change, difference.change.value)
     name, scope = identity.name, f"{identity.kind or identity.resource}, {identity.namespace or 'cluster'}"
     if not identity.resource:
-        name, scope = key_text(difference.key), "not an object of Kubernetes"
+        name, scope = key_text(difference.key), "not a Kubernetes object"
     return Row(sign, tone, name, scope, target, difference.fields, difference.more, event, difference.written)
 
 

@@ -45,9 +45,9 @@ def _title(lines: Sequence[Line]) -> str:
         return headline(troubled, len(lines), unconfirmed)
     unproven = sum(not line.verdict.is_verified for line in lines)
     if unproven:
-        proof = counted(unproven, "newest backup is", "newest backups are")
+        proof = counted(unproven, "latest backup is", "latest backups are")
         return f"All {len(lines)} clusters have backups, but {proof} not verified yet"
-    return f"All {len(lines)} clusters have good backups"
+    return f"All {len(lines)} clusters have verified backups"
 
 
 def _sort_key(line: Line) -> tuple[object, ...]:
@@ -70,7 +70,7 @@ def _overview(site: Site, dataset: Dataset) -> tuple[Sequence[Backup], ClusterSt
 
 def _line(site: Site, dataset: Dataset) -> Line:
     if not dataset.is_repository:
-        return Line(dataset, Headline("A single state, without backups"), None, 0)
+        return Line(dataset, Headline("Single data source, no backups"), None, 0)
     try:
         backups, status = _overview(site, dataset)
     except errors.BackstayError as problem:

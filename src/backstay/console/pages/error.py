@@ -22,13 +22,13 @@ _NOT_FOUND = (
 )
 _COMMAND_LINE = re.compile(r"(?<![\w-])--[a-z]|`(sudo )?backstay ")
 _SUGGESTED_STATE = re.compile(r"`--at ([^`' ]+)`")
-_OTHER_STATE = "choose another state on the time scale above, or a backup on the Backups page"
+_OTHER_STATE = "select a different point on the timeline above, or a backup on the Backups page"
 _IN_BROWSER = {
-    errors.KeyNotFound.kind.code: "search for the key on the Keys page, or choose another time",
-    errors.ObjectNotFound.kind.code: "search for the name at the top of this page, or choose another time",
-    errors.ResourceUnknown.kind.code: "choose a kind on the Objects page",
-    errors.RevisionCompacted.kind.code: "choose a later revision on the scale above",
-    errors.RevisionFuture.kind.code: "choose an earlier revision on the scale above",
+    errors.KeyNotFound.kind.code: "search for the key on the Keys page, or select a different time",
+    errors.ObjectNotFound.kind.code: "search for the name at the top of this page, or select a different time",
+    errors.ResourceUnknown.kind.code: "select a kind on the Objects page",
+    errors.RevisionCompacted.kind.code: "select a later revision on the timeline above",
+    errors.RevisionFuture.kind.code: "select an earlier revision on the timeline above",
 }
 
 
@@ -70,7 +70,7 @@ def _advice(problem: errors.BackstayError, visit: Visit | None) -> dict[str, Any
         elif problem.kind.code in _IN_BROWSER:
             step = _IN_BROWSER[problem.kind.code]
         else:
-            label = "Next step, in a terminal on the console’s host. To change an option, restart the console."
+            label = "Next step (in a terminal on the console’s host; restart the console to change an option)"
     return {"next_step": step, "step_label": label, "suggested_states": states}
 
 

@@ -36,8 +36,8 @@ def page(visit: Visit) -> Answer:
     key = key_bytes(name)
     if not key:
         raise errors.KeyNotFound(
-            "the address of this page has no key after `k=`",
-            next_step="go back to the previous page, and choose a key in its list",
+            "the URL does not specify a key in `k=`",
+            next_step="go back to the previous page and select a key from the list",
         )
     if form := visit.given("as"):
         is_raw = form == "raw"
@@ -101,7 +101,8 @@ def _lease_time(state: State, record: Record) -> str:
     if found.ttl_seconds < 0:
         return "The lease has expired."
     return (
-        f"Its TTL is {found.granted_ttl_seconds:,} s; it expires in {found.ttl_seconds:,} s unless a client renews it."
+        f"The lease has a TTL of {found.granted_ttl_seconds:,} s and expires in {found.ttl_seconds:,} s unless a "
+        "client renews it."
     )
 
 

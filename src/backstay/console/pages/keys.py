@@ -99,7 +99,7 @@ def _found(state: State, wanted: str, scope: str, *, with_deleted: bool) -> _Fou
     With a `scope` of `_PLACES`, the search starts there. If no existing key has such a name, deleted keys are searched too, and
     then names with other capital letters.
     """
-    tries = [] if scope else [(wanted, f" below {wanted}" if wanted else "", "")]
+    tries = [] if scope else [(wanted, f" under {wanted}" if wanted else "", "")]
     tries += [(f"**{wanted}**", f" with {wanted} in the name", "names")] if scope != "values" else []
     for has_deleted in (with_deleted, True) if wanted else (with_deleted,):
         for text, where, searched in tries:

@@ -53,8 +53,8 @@ def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/object/KIND/[NAMESPACE/]NAME`."""
     if not 3 <= len(visit.parts) <= 4:
         raise errors.ObjectNotFound(
-            "the address of this page does not name a Kubernetes object",
-            next_step="click `backstay` at the top, and search for the name of the object",
+            "the URL does not identify a Kubernetes object",
+            next_step="click `backstay` at the top of the page and search for the object by name",
         )
     kind, (*namespaces, name) = visit.parts[1], visit.parts[2:]
     namespace = "".join(namespaces)
@@ -88,7 +88,7 @@ def page(visit: Visit) -> Answer:
         raise errors.ObjectNotFound(
             f"{resource.group_resource} {name} does not exist at revision {here}",
             where=f"namespace {namespace}" if namespace else "",
-            next_step="go back to the previous page, and choose another moment, or search for the name",
+            next_step="go back to the previous page and select a different time, or search for the name",
         )
     if form := visit.given("as"):
         words = visit.command("kube", "get", "SOURCE", *where, given=(kind, name), moment=at)
@@ -172,8 +172,8 @@ def _difference(
     older = next((one.object for one in reversed(past) if one.object is not None and one.revision <= first), None)
     if older is None:
         raise errors.ObjectNotFound(
-            f"this object has no stored version from revision {first} or earlier",
-            next_step="go back to the previous page, and compare with a later revision",
+            f"no version of this object is stored at or before revision {first}",
+            next_step="go back to the previous page and compare with a later revision",
         )
     with_status = bool(visit.given("status"))
     old, new = (_compared(one.json or {}, with_status=False) for one in (older, obj))

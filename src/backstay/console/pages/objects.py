@@ -183,7 +183,7 @@ def _namespaces(visit: Visit, found: Mapping[Identity, int], resource: Resource 
     names = sorted(counts, key=lambda name: (-counts[name] if len(counts) <= _BY_SIZE else name != chosen, name))
     links = [
         Facet(
-            "none (cluster)" if name == WITHOUT_NAMESPACE else name,
+            "none (cluster-scoped)" if name == WITHOUT_NAMESPACE else name,
             counts[name],
             visit.here(ns=name, after=None),
             name == chosen,

@@ -77,10 +77,15 @@ def room_of(file_bytes: int, quota: int | None, backups: Sequence[Backup]) -> Ro
     limit = DEFAULT_QUOTA_BYTES if quota is None else quota
     if not limit:
         return Room(
-            None, f"The file has {size_text(file_bytes)}. This etcd runs without a quota.", _growth(backups, None)
+            None, f"The database file size is {size_text(file_bytes)}. This etcd has no quota.", _growth(backups, None)
         )
-    usual = "" if quota is not None else " That is the usual quota; this source does not show the quota of its etcd."
-    text = f"The file has {size_text(file_bytes)}. When it reaches {size_text(limit)}, etcd refuses new data.{usual}"
+    usual = (
+        "" if quota is not None else " This is the default quota; the actual quota is not available from this source."
+    )
+    text = (
+        f"The database file size is {size_text(file_bytes)}. When it reaches {size_text(limit)}, etcd will reject new "
+        f"data.{usual}"
+    )
     return Room(min(1.0, file_bytes / limit), text, _growth(backups, limit))
 
 
@@ -91,24 +96,26 @@ def _growth(backups: Sequence[Backup], limit: int | None) -> str:
         return ""
     first, last = known[0], known[-1]
     length, more = last.time - first.time, (last.file_bytes or 0) - (first.file_bytes or 0)
-    told = f"From {size_text(first.file_bytes or 0)} to {size_text(last.file_bytes or 0)} in {span(length)}."
+    told = (
+        f"The size went from {size_text(first.file_bytes or 0)} to {size_text(last.file_bytes or 0)} in {span(length)}."
+    )
     if more <= 0:
-        return f"{told} It does not grow."
+        return f"{told} It is not growing."
     if limit is None:
         return told
     left = (limit - (last.file_bytes or 0)) / more * (length / timedelta(days=1))
     when = "more than ten years" if left > 3650 else span(timedelta(days=max(0.0, left)))
-    return f"{told} At this pace it reaches the quota in {when}."
+    return f"{told} At this rate, it will reach the quota in {when}."
 
 
 def _heading(usage: Usage) -> str:
     old = usage.total.history_bytes / max(1, usage.total_bytes)
     if old >= 0.5:
-        return f"{old:.0%} of etcd is old versions"
+        return f"Old versions account for {old:.0%} of etcd’s data"
     if not usage.kinds:
         return "etcd is empty"
     name, share = usage.kinds[0]
-    return f"{(share.live_bytes + share.history_bytes) / max(1, usage.total_bytes):.0%} of etcd is {_label(name)}"
+    return f"{(share.live_bytes + share.history_bytes) / max(1, usage.total_bytes):.0%} of etcd’s data is used by {_label(name)}"
 
 
 def _parts(visit: Visit, usage: Usage) -> list[Part]:
