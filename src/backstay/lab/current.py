@@ -29,10 +29,10 @@ class Current:
         found = read_settings(self.place)
         if found is None:
             raise errors.LabFailed(
-                f"the files of {self.lab.name} are incomplete",
+                f"the files for the lab {self.lab.name} are incomplete",
                 where=str(self.place.behind),
-                next_step=f"`{suggest(OWN, 'backstay lab reset {}', self.lab.name)}` creates the lab again; "
-                "your files in notes/ stay",
+                next_step=f"run `{suggest(OWN, 'backstay lab reset {}', self.lab.name)}` to recreate the lab; your "
+                "files in notes/ are kept",
             )
         return found
 

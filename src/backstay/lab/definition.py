@@ -117,7 +117,9 @@ def name_of(typed: str) -> str:
 def words_of(name: str) -> Words:
     """The texts of a lab, without loading its code. Raises `LabUnknown`."""
     if name not in NAMES:
-        raise errors.LabUnknown(f"the lab {name!r} does not exist", next_step=f"the labs are {', '.join(NAMES)}")
+        raise errors.LabUnknown(
+            f"the lab {name!r} does not exist", next_step=f"choose one of these labs: {', '.join(NAMES)}"
+        )
     content = tomllib.loads((_FOLDER / name / "words.toml").read_text())
     return Words(**{**content, "name": name, "hints": tuple(content["hints"])})
 

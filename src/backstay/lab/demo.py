@@ -51,20 +51,24 @@ STORY = (
         "Set up encrypted backups to two repositories",
         ("backstay config init --cluster shop --to backups --to nas", BACK_UP, "backstay status"),
     ),
-    Chapter("Prove that the backup restores", (DRILL,)),
+    Chapter("Test that the backup can be restored", (DRILL,)),
     Chapter(
-        "A Secret is added, and then somebody deletes its namespace",
+        "A Secret is created, and then its namespace is deleted",
         (
             "kubectl create secret generic new-key -n production --from-literal=key=1234",
             "kubectl delete namespace production",
         ),
     ),
-    Chapter("Within two minutes, the timer saves these changes, which no backup has", ("backstay run --once",)),
     Chapter(
-        "Later, etcd has compacted its history, and somebody looks", ("backstay status",), is_after_compaction=True
+        "Within two minutes, the timer archives these changes, which are not in any backup", ("backstay run --once",)
     ),
     Chapter(
-        "Bring everything back, also the new Secret, while the cluster runs",
+        "Later, after etcd has compacted its history, an operator checks the status",
+        ("backstay status",),
+        is_after_compaction=True,
+    ),
+    Chapter(
+        "Restore everything, including the new Secret, while the cluster is running",
         (
             "backstay kube restore -n production --yes",
             "kubectl get secret new-key -n production",
@@ -145,9 +149,9 @@ class SampleCluster:
         )
         if done.returncode != ExitStatus.OK:
             raise errors.LabFailed(
-                f"the demo has failed: `{line}` ended with status {done.returncode}",
+                f"the demo failed: `{line}` exited with status {done.returncode}",
                 why=done.stdout + done.stderr,
-                next_step="check that the directory for temporary files has 300 MB free; otherwise report this as a bug",
+                next_step="check that the temporary directory has 300 MB of free space; if it does, report this as a bug",
             )
         return done.stdout.replace(f"{home}/", "").rstrip()
 

@@ -81,12 +81,12 @@ def _why_not(question: object, scene: Scene) -> str:
     try:
         return str(question(scene))
     except (BackstayError, OSError, TimeoutError) as problem:
-        return f"it cannot be checked yet: {problem}"
+        return f"this cannot be checked yet: {problem}"
 
 
 def _why_not_settled(scene: Scene, seconds: float) -> str:
     """Why the lab does not settle: a pod that keeps restarting."""
     for pod in ("etcd", "kube-apiserver"):
         if scene.running(pod) is None and any(container.pod == pod for container in scene.containers):
-            return f"{pod} has been restarting for {seconds:.0f} s; its last line: {scene.last_words(pod)}"
+            return f"{pod} has been restarting for {seconds:.0f} s; last log line: {scene.last_words(pod)}"
     return ""

@@ -94,15 +94,15 @@ class Practice:
         if current is None or supervisor is None:
             name = f"the lab `{current.lab.name}` is paused" if current is not None else "no lab is running"
             step = (
-                "`backstay lab resume` continues the lab"
+                "run `backstay lab resume` to continue the lab"
                 if current is not None
-                else "`backstay lab start` starts the next lab"
+                else "run `backstay lab start` to start the next lab"
             )
             raise errors.LabAbsent(name, next_step=step)
         if supervisor.room and not linux_namespaces.enter(supervisor.pid, supervisor.room):
             raise errors.LabAbsent(
                 f"this shell belongs to an earlier run of the lab `{current.lab.name}`",
-                next_step="type `exit`, then `backstay lab resume`",
+                next_step="run `exit`, then `backstay lab resume`",
             )
         return current
 
@@ -112,10 +112,10 @@ class Practice:
         refuse_full_disk(self.place)
         if lab.needs_etcd and start.engine is None:
             raise errors.EtcdProgramMissing(
-                f"the lab `{lab.name}` needs a real etcd, because backstay's own store has only one member",
-                next_step="download etcd from github.com/etcd-io/etcd/releases, and put the program on the PATH or give its path "
-                "with --etcd. Do not install Debian's package etcd-server: it creates /var/lib/etcd, and labs do not run on a "
-                "machine that has this directory",
+                f"the lab `{lab.name}` requires a real etcd because the embedded server supports only one member",
+                next_step="download etcd from github.com/etcd-io/etcd/releases, and add the binary to your PATH or "
+                "specify it with --etcd. Do not install Debian's etcd-server package: it creates /var/lib/etcd, and "
+                "labs refuse to run on a machine where that directory exists",
             )
         with self.place.held():
             self._pause()
@@ -159,14 +159,14 @@ class Practice:
         if name and name != self.progress.current:
             if name not in self.left():
                 raise errors.LabAbsent(
-                    f"you have no unfinished attempt at the lab {name}",
+                    f"you do not have an unfinished attempt at the lab {name}",
                     next_step=f"start the lab with `{suggest(OWN, 'backstay lab start {}', name)}`",
                 )
             self.pause()
             self._make_current(name)
         current = self.current()
         if current is None:
-            raise errors.LabAbsent("there is no lab to continue")
+            raise errors.LabAbsent("there is no lab to resume")
         with self.place.held():
             found = find_supervisor(current.place)
             if found is not None:
@@ -178,8 +178,8 @@ class Practice:
             taken = [] if has_room else [port for port in settings.ports.values() if not _is_free(port)]
             if taken:
                 raise errors.LabFailed(
-                    f"another program now uses port {taken[0]}, which the lab {current.lab.name} needs",
-                    next_step="end that program, or start the lab from the beginning with `backstay lab reset`",
+                    f"port {taken[0]}, which the lab {current.lab.name} requires, is in use by another process",
+                    next_step="stop that process, or restart the lab from the beginning with `backstay lab reset`",
                 )
             with translated(current.place.behind):
                 write_settings(current.place, settings)
@@ -242,7 +242,7 @@ class Practice:
             current.attempt.answered = True
             current.attempt.held += 1
             current.attempt.held_since = now()
-            current.attempt.note("you gave the right answer to the lab's question", now())
+            current.attempt.note("answered the opening question correctly", now())
         current.keep()
         return why
 
@@ -259,7 +259,7 @@ class Practice:
         """Record that the solution was shown."""
         if not current.attempt.saw_solution:
             current.attempt.saw_solution = True
-            current.attempt.note("saw the solution", now())
+            current.attempt.note("viewed the solution", now())
             current.keep()
         if current.attempt.solved_after is None:
             with edit_progress(self.place) as progress:
@@ -319,19 +319,20 @@ def refuse_machine(marks: tuple[Path, ...] = CLUSTER_MARKS) -> None:
     found = [str(path) for path in paths if os.path.lexists(path)]
     if found:
         raise errors.LabRefused(
-            "labs do not run here, because this machine may be part of a cluster",
+            "labs cannot be run on this machine because it may be part of a cluster",
             where=", ".join(found),
             why=errors.LabRefused.kind.meaning,
         )
     if os.geteuid() == 0:
         raise errors.LabRefused(
-            "labs do not run as root",
+            "labs cannot be run as root",
             why=errors.LabRefused.kind.meaning,
-            next_step="run the command as an ordinary user, without sudo; in a container: `useradd -m learner; su - learner`",
+            next_step="run the command as a regular user, without sudo; in a container, run `useradd -m learner; su "
+            "- learner` first",
         )
 
 
 def refuse_full_disk(labs_dir: LabsDirectory, needed: int = NEEDED_BYTES) -> None:
     """Raise `TargetFull` if the disk has less free space than a lab needs."""
-    step = "free some space; `backstay lab clean` removes the directories of labs, but keeps progress and notes"
+    step = "free up disk space; `backstay lab clean` deletes the lab directories but keeps your progress and notes"
     require_room(labs_dir.directory, needed, "a lab", next_step=step)

@@ -120,18 +120,18 @@ def prove(lab: Lab, engine: EtcdProgram | None, tools: str, watching: Progress, 
     """Solve a lab with a reference solution. Raises `LabFailed` if the judge does not accept it, or accepts the untouched lab."""
     begun = now()
     with bench(lab, engine, watching) as desk:
-        watching.begin("judging the untouched state", None)
+        watching.begin("checking the initial state", None)
         untouched = desk.check()
         if untouched.held:
             raise _failed(
-                lab, f"the lab was not broken: {untouched.held} of its facts were true before the solution ran"
+                lab, f"the lab was not broken: {untouched.held} of its goals were already met before the solution ran"
             )
-        watching.begin("solving it", None)
+        watching.begin("running the solution", None)
         done = desk.run(f"set -e\n{lab.solution(tools)}")
         if done.returncode:
-            raise _failed(lab, f"the solution ended with status {done.returncode}: {done.stdout[-1500:]}")
+            raise _failed(lab, f"the solution exited with status {done.returncode}: {done.stdout[-1500:]}")
         desk.answer()
-        watching.begin("judging the solution", None)
+        watching.begin("checking the result", None)
         last: list[Judgement] = []
 
         def is_solved() -> bool:

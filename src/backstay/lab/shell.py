@@ -32,7 +32,7 @@ lab_prompt() {
   printf -v PS1 '[%s %d:%02d of %d:00] $ ' "$LAB_NAME" $((seconds / 60)) $((seconds % 60)) "$LAB_MINUTES"
   if [ -e "$BACKSTAY_LAB/notice" ]; then cat "$BACKSTAY_LAB/notice"; rm -f "$BACKSTAY_LAB/notice"; fi
   if [ "$LAB_GOAL" != passed ] && ((seconds > LAB_MINUTES * 60)); then
-    LAB_GOAL=passed; echo "Goal $LAB_MINUTES:00 passed. Take your time."
+    LAB_GOAL=passed; echo "The target time of $LAB_MINUTES:00 has passed. Take your time."
   fi
 }
 PROMPT_COMMAND=lab_prompt

@@ -39,7 +39,7 @@ def problem_of(path: Path) -> str:
     except (BackstayError, OSError) as problem:
         return str(problem)
     wrong = [finding for finding in report.findings if finding.severity is not Severity.NOTE]
-    return "" if report.reached is Level.COHERENT else str(wrong[0]) if wrong else "it does not verify"
+    return "" if report.reached is Level.COHERENT else str(wrong[0]) if wrong else "it failed verification"
 
 
 def is_untouched(directory: Path) -> bool:

@@ -44,7 +44,7 @@ def lay_out(scene: Scene, state: State) -> None:
 def start(scene: Scene, *etcd_flags: str) -> None:
     """Write the kubelet's manifests, and wait until the API server is ready."""
     write_manifests(scene, *etcd_flags)
-    scene.wait_for(lambda: scene.api_server_status() == 200, READY_SECONDS, "the API server is not ready")
+    scene.wait_for(lambda: scene.api_server_status() == 200, READY_SECONDS, "the API server did not become ready")
 
 
 def write_manifests(scene: Scene, *etcd_flags: str) -> None:
@@ -104,7 +104,7 @@ def put_aside(scene: Scene, directory: Path) -> None:
     """Move the manifests away from the kubelet, and wait until nothing runs."""
     for name in (manifests.API_SERVER, manifests.ETCD):
         (scene.manifests / f"{name}.yaml").rename(directory / f"{name}.yaml")
-    scene.wait_for(lambda: not _runs(scene), READY_SECONDS, "the control plane does not stop")
+    scene.wait_for(lambda: not _runs(scene), READY_SECONDS, "the control plane did not stop")
 
 
 def _runs(scene: Scene) -> bool:

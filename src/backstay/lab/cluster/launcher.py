@@ -72,15 +72,13 @@ def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool, is_isolated: bool
     found = find_supervisor(lab_dir)
     if found is None:
         raise errors.LabFailed(
-            "the process that runs the lab's servers does not start",
+            "the process that runs the lab's servers failed to start",
             where=str(lab_dir.behind / "supervisor.log"),
             why=_tail(lab_dir.behind / "supervisor.log"),
         )
     if found.room and not linux_namespaces.enter(found.pid, found.room):
         stop_supervisor(lab_dir)
-        raise errors.LabFailed(
-            "this command cannot enter the network namespace of the lab", where=str(lab_dir.directory)
-        )
+        raise errors.LabFailed("this command cannot enter the lab's network namespace", where=str(lab_dir.directory))
     return found
 
 

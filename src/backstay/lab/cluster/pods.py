@@ -84,7 +84,7 @@ def _volumes(spec: Mapping[str, Any], container: Mapping[str, Any]) -> tuple[tup
         found = []
         for mount in container.get("volumeMounts") or ():
             if mount["name"] not in known:
-                return (), f'volume mount "{mount["name"]}" refers to a volume that the pod does not have'
+                return (), f'volume mount "{mount["name"]}" refers to a volume that is not defined in the pod'
             host = known[mount["name"]]
             found.append(
                 Volume(str(mount["mountPath"]).rstrip("/"), str(host.get("path", "")), str(host.get("type") or ""))

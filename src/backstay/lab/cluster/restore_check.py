@@ -11,7 +11,7 @@ from backstay.lab.cluster.pods import read_pods
 from backstay.lab.cluster.scene import Scene
 from backstay.runtime import file_status
 
-_OLD_TOOL = "it was restored by the tools of an older release: restore with the etcdutl of the server's release"
+_OLD_TOOL = "the data was restored with tools from an older release; use the etcdutl that matches the server version"
 _FOREIGN_MEMBER = ("no leader", "added remote peer", "failed to find remote peer in cluster")
 """The log lines of an etcd that was restored as a member of a cluster that does not exist."""
 _FULL_BYTES = 400_000
@@ -36,17 +36,17 @@ def why_not_on(scene: Scene, wanted: str) -> str:
         return why_no_answer(scene)
     if used is not None and used.is_relative_to(scene.behind / "containers"):
         inside = f"/{used.relative_to(scene.behind / 'containers' / 'etcd')}"
-        return f"etcd runs and is empty: {inside} is a path inside its container, and no volume covers it."
+        return f"etcd is running but empty: {inside} is a path inside the container and is not backed by a volume."
     if copy := _copy(scene, container):
         return copy
     path = used.relative_to(scene.host) if used is not None and used.is_relative_to(scene.host) else used
     if not file_status.exists(scene.path(wanted)):
         if file_status.exists(stray := scene.path("default.etcd")):
-            return f"the restore had no --data-dir: its data is in {stray.name}, in this directory"
-        return f"etcd runs on {path}, and {wanted} does not exist yet: restore into it first"
+            return f"the restore was run without --data-dir, so the data was written to {stray.name} in this directory"
+        return f"etcd is using {path}, and {wanted} does not exist yet; restore into that directory first"
     if scene.values is not None and len(scene.values) < 10:
-        return f"etcd runs and is empty: the kubelet created {path}, because hostPath names it. Is it mistyped?"
-    return f"etcd still runs on {path}: which line of its manifest sets the data's directory on the host?"
+        return f"etcd is running but empty: the kubelet created {path} because hostPath points to it. Check the path for typos."
+    return f"etcd is still using {path}. Which line of its manifest sets the data directory on the host?"
 
 
 def _copy(scene: Scene, container: Container) -> str:
@@ -57,7 +57,10 @@ def _copy(scene: Scene, container: Container) -> str:
     copy = (
         container.manifest if container.manifest != "etcd.yaml" else next(file for file in files if file != "etcd.yaml")
     )
-    return f"the kubelet also reads {copy}, and runs the old one: move the copy out of {scene.manifests.relative_to(scene.host)}"
+    return (
+        f"the kubelet also reads {copy} and is running the old manifest; move the copy out of "
+        f"{scene.manifests.relative_to(scene.host)}"
+    )
 
 
 def why_no_etcd(scene: Scene) -> str:
@@ -66,12 +69,12 @@ def why_no_etcd(scene: Scene) -> str:
         aside = [path.name for path in file_status.glob(scene.manifests.parent, "*.y*ml")] + [
             path.name for path in file_status.glob(scene.host, "*.y*ml")
         ]
-        where = f"; {aside[0]} is beside it" if aside else ""
-        return f"etcd does not run: its manifest is not in {scene.manifests.relative_to(scene.host)}{where}"
+        where = f"; {aside[0]} was found outside that directory" if aside else ""
+        return f"etcd is not running because its manifest is not in {scene.manifests.relative_to(scene.host)}{where}"
     last = scene.last_words("etcd")
     if "member unknown" in last:
-        return f"etcd ends with `member unknown`: {_OLD_TOOL}"
-    return f"etcd does not stay up; its last line: {last}"
+        return f"etcd exits with `member unknown`: {_OLD_TOOL}"
+    return f"etcd keeps exiting; last log line: {last}"
 
 
 def why_no_answer(scene: Scene) -> str:
@@ -82,29 +85,29 @@ def why_no_answer(scene: Scene) -> str:
     if file_status.exists(log) and any(
         phrase in log.read_text(errors="replace")[-20_000:] for phrase in _FOREIGN_MEMBER
     ):
-        return f"etcd runs and never has a leader: {_OLD_TOOL}"
-    return f"etcd runs and does not answer: {scene.error}"
+        return f"etcd is running but never elects a leader: {_OLD_TOOL}"
+    return f"etcd is running but not responding: {scene.error}"
 
 
 def why_not_state_of(scene: Scene, truth: Mapping[str, str], name: str) -> str:
     """Why etcd does not hold the state `truth`, called `name` in the answer; "" if it does. Keys that expire do not count."""
     values = scene.values
     if values is None:
-        return f"etcd does not answer: {scene.error}"
+        return f"etcd is not responding: {scene.error}"
     wanted = lasting(truth)
     missing = [key for key in wanted if key not in values]
     directory = scene.etcd_directory
     if len(missing) > len(wanted) // 2:
         if directory is not None and (directory / "member/snap/db").stat().st_size > _FULL_BYTES:
-            return f"etcd's directory has the data, but etcd does not find it: {_OLD_TOOL}"
-        return f"etcd runs and is almost empty: {len(missing)} of {len(wanted)} objects of {name} are missing"
+            return f"the data directory contains the data, but etcd does not load it: {_OLD_TOOL}"
+        return f"etcd is running but almost empty: {len(missing)} of {len(wanted)} objects from {name} are missing"
     if missing:
-        return f"{len(missing)} of {len(wanted)} objects of {name} are missing, for example {missing[0]}"
+        return f"{len(missing)} of {len(wanted)} objects from {name} are missing, for example {missing[0]}"
     others = [key for key in wanted if values[key] != wanted[key]]
     if others:
         return f"{len(others)} of {len(wanted)} objects differ from {name}, for example {others[0]}"
     newer = [key for key in lasting(values) if key not in wanted]
-    return f"{newer[0]} is not in {name}: this is another state" if newer else ""
+    return f"{newer[0]} is not in {name}, so the cluster is in a different state" if newer else ""
 
 
 def lasting(values: Mapping[str, str]) -> dict[str, str]:

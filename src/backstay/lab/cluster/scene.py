@@ -196,7 +196,7 @@ class Scene:
     def wait_for(self, condition: Callable[[], bool], seconds: float, otherwise: str) -> None:
         """Wait until `condition` holds. Raises `TimeoutError`."""
         if not wait_for(condition, seconds):
-            raise TimeoutError(f"{otherwise}; the last line of etcd's log: {self.last_words('etcd')}")
+            raise TimeoutError(f"{otherwise}; last etcd log line: {self.last_words('etcd')}")
 
 
 def digests(client: Client) -> dict[str, str]:

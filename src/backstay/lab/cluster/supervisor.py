@@ -34,7 +34,7 @@ OPEN_DOOR = "open-door"
 """A file with one line for each second in which the API server served although the watched key existed."""
 BEAT_SECONDS = 1.0
 WARNING_SECONDS = 300.0
-TIME_IS_UP, TERMINAL_GONE, ASKED = "its time was up", "its terminal was closed", "paused"
+TIME_IS_UP, TERMINAL_GONE, ASKED = "its time limit was reached", "its terminal was closed", "paused"
 
 _SLEPT_SECONDS = 30.0
 _TOOLS = Path(__file__).resolve().parent.parent / "tools"
@@ -193,7 +193,7 @@ def _wait(lab_dir: LabDirectory, settings: LabSettings, ends: list[str], is_owne
         if until and not is_warned and now > until - WARNING_SECONDS:
             is_warned = True
             ends_at = time.strftime("%H:%M", time.localtime(until))
-            text = f"This lab pauses at {ends_at} by itself; `lab resume` continues where you are.\n"
+            text = f"This lab will pause automatically at {ends_at}. Run `lab resume` to continue where you left off.\n"
             with contextlib.suppress(OSError):
                 (lab_dir.behind / "notice").write_text(text)
         write_beat(lab_dir, Beat(now, until=until, slept=slept))

@@ -32,8 +32,8 @@ def claim_socket(environment: Mapping[str, str]) -> socket.socket | None:
         fcntl.lockf(inherited, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError as problem:
         raise errors.ListeningFailed(
-            "another console runs in this shell of the lab",
-            next_step="end it, or open a second shell with `backstay lab resume` in another terminal",
+            "another console is already running in this lab shell",
+            next_step="stop it, or open a second shell by running `backstay lab resume` in another terminal",
         ) from problem
     return inherited
 

@@ -35,15 +35,15 @@ def enable(directory: str) -> None:
         elif event == "socket.getaddrinfo" and _is_name(arguments[0]):
             raise ConnectionRefusedError(errno.ECONNREFUSED, refusal(str(arguments[0]), 0))
         elif event == "socket.bind" and isinstance(arguments[1], tuple) and not is_loopback(arguments[1][0]):
-            raise PermissionError(errno.EACCES, "servers of a lab may only listen on 127.0.0.1")
+            raise PermissionError(errno.EACCES, "lab servers may only listen on 127.0.0.1")
         elif event == "backstay.connect":
             host, port = arguments
             if is_own(host, port, ports, directory):
                 return
             raise errors.EndpointUnreachable(
                 refusal(host, port),
-                next_step="use the address of the lab's own etcd. To print it: "
-                "grep listen-client etc/kubernetes/manifests/etcd.yaml",
+                next_step="use the address of the lab's etcd. To find it, run: grep listen-client "
+                "etc/kubernetes/manifests/etcd.yaml",
             )
 
     sys.addaudithook(watch)
@@ -72,13 +72,13 @@ def foreign_address(named: Iterable[Address], ports: frozenset[int], directory: 
 def refusal(host: str, port: int) -> str:
     """Why a program may not connect to an address."""
     address = f"{host}:{port}" if port else host
-    return f"{address} does not belong to this lab and may be a real etcd: no request was sent"
+    return f"{address} is not part of this lab and may be a real etcd, so no request was sent"
 
 
 def server_refusal(found: Address) -> str:
     """Why a server was not started."""
     address = f"{found.host}:{found.port}" if found.port else found.host
-    return f"{address} does not belong to this lab: its servers may only use 127.0.0.1"
+    return f"{address} is not part of this lab; lab servers may only use 127.0.0.1"
 
 
 def _is_name(host: object) -> bool:

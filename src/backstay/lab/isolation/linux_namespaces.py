@@ -37,14 +37,14 @@ def enclose() -> str:
         with socket.socket() as any_socket:
             fcntl.ioctl(any_socket, _SET_INTERFACE_FLAGS, _REQUEST.pack(b"lo", _IS_UP))
     except (OSError, AttributeError) as problem:
-        return f"this kernel refuses: {problem}"
+        return f"not permitted by the kernel: {problem}"
     return ""
 
 
 def why_not() -> str:
     """Why this user cannot create such namespaces; "" if it works. A separate process tries it, since it may fail half-way."""
     tried = subprocess.run([sys.executable, "-I", "-S", __file__], capture_output=True, text=True, check=False)
-    return "" if tried.returncode == 0 else tried.stdout.strip() or "this system refuses"
+    return "" if tried.returncode == 0 else tried.stdout.strip() or "not permitted on this system"
 
 
 def mount_disk(mount_point: Path, size_mebibytes: int) -> bool:

@@ -21,7 +21,7 @@ def build(scene: Scene) -> None:
     scene.manifests.mkdir(parents=True)
     control_plane.write_manifest(scene, manifests.ETCD, _manifest(scene))
     scene.wait_for(
-        lambda: Scene(scene.place, scene.settings).serves, control_plane.READY_SECONDS, "etcd does not serve"
+        lambda: Scene(scene.place, scene.settings).serves, control_plane.READY_SECONDS, "etcd did not become ready"
     )
     first, second = random.sample(_WORDS, 2)
     with scene.client() as client:

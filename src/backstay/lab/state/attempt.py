@@ -88,7 +88,7 @@ def read_attempt(lab_dir: LabDirectory) -> Attempt | None:
     except (OSError, ValueError) as problem:
         raise _unreadable(lab_dir, str(problem)) from problem
     if stored.pop("version", None) != VERSION:
-        raise _unreadable(lab_dir, "another release of backstay has written it")
+        raise _unreadable(lab_dir, "it was written by a different version of backstay")
     try:
         return Attempt(**{**stored, "events": [Event(**event) for event in stored["events"]]})
     except (TypeError, KeyError) as problem:
@@ -142,5 +142,5 @@ def _unreadable(lab_dir: LabDirectory, why: str) -> errors.BackstayError:
         f"the state of {name} cannot be read",
         where=str(lab_dir.behind / FILE),
         why=why,
-        next_step=f"`{suggest(OWN, 'backstay lab reset {}', name)}` starts the lab again; your files in notes/ stay",
+        next_step=f"run `{suggest(OWN, 'backstay lab reset {}', name)}` to restart the lab; your files in notes/ are kept",
     )

@@ -83,7 +83,7 @@ class LabsDirectory:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             yield
         except BlockingIOError as problem:
-            raise errors.LabBusy("another terminal is starting or stopping a lab") from problem
+            raise errors.LabBusy("a lab is being started or stopped in another terminal") from problem
         finally:
             os.close(descriptor)
 

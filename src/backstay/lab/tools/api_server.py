@@ -61,7 +61,7 @@ class Store:
             answer = connection.getresponse()
             if answer.status != 200:
                 raise OSError(
-                    f"etcd answers with HTTP status {answer.status}: {answer.read(500).decode(errors='replace').strip()}"
+                    f"etcd returned HTTP status {answer.status}: {answer.read(500).decode(errors='replace').strip()}"
                 )
             found = json.loads(answer.read())
             return found if isinstance(found, dict) else {}
@@ -91,7 +91,7 @@ def found(store: Store) -> None:
             for name in FIRST_NAMESPACES:
                 body = {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": name}}
                 store.put(f"/registry/namespaces/{name}", body | {"spec": {"finalizers": ["kubernetes"]}})
-            say("etcd was empty: made the first namespaces")
+            say("etcd was empty; created the initial namespaces")
             return
         time.sleep(_SECONDS / 5)
 
@@ -200,7 +200,7 @@ def main(words: list[str]) -> int:
     except (KeyError, ValueError, OSError) as problem:
         say(f"Error: {type(problem).__name__}: {problem}")
         return 1
-    say(f"serving on 127.0.0.1:{flags['secure-port']}, with the certificates that it has just read")
+    say(f"serving on 127.0.0.1:{flags['secure-port']} with the certificates loaded at startup")
     if "founding" in words:
         threading.Thread(target=found, args=(store,), daemon=True).start()
     for word in words:

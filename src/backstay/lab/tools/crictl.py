@@ -1,4 +1,4 @@
-"""A stand-in for crictl: ps [-a] [--name NAME] [-q], logs [--tail N] ID, inspect ID, for the containers of the lab's kubelet."""
+"""Simulated crictl for the lab's containers. Supports ps [-a] [--name NAME] [-q], logs [--tail N] ID and inspect ID."""
 
 import json
 import sys

@@ -10,7 +10,10 @@ def main(arguments: list[str]) -> int:
     """Become `backstay ...`."""
     words = [argument for argument in arguments if not argument.startswith("-")]
     if not words or words[0] not in _KNOWN:
-        sys.stdout.write("A stand-in for etcdutl, which is not installed: snapshot status|restore, hashkv, version.\n")
+        sys.stdout.write(
+            "etcdutl is not installed, so the lab simulates it. Supported commands: snapshot status|restore, hashkv, "
+            "version.\n"
+        )
         return 0 if not words else 1
     os.execv(sys.executable, [sys.executable, "-P", "-m", "backstay", *arguments])
 

@@ -15,5 +15,5 @@ def scene() -> Scene:
     lab_dir = LabDirectory(Path(behind).parent)
     settings = read_settings(lab_dir) if behind else None
     if settings is None:
-        raise SystemExit("this stand-in works only in the shell of a lab: backstay lab start")
+        raise SystemExit("this simulated tool only works inside a lab shell; run: backstay lab start")
     return Scene(lab_dir, settings, host=settings.hosts[0])

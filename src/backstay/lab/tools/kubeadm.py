@@ -1,4 +1,4 @@
-"""A stand-in for kubeadm: `certs check-expiration` and `certs renew all|NAME`, on the lab's etc/kubernetes/pki."""
+"""Simulated kubeadm. Supports `certs check-expiration` and `certs renew all|NAME` for the lab's etc/kubernetes/pki."""
 
 import sys
 from datetime import UTC, datetime

@@ -1,4 +1,4 @@
-"""A stand-in for kubectl: get, apply, create, replace, delete and api-resources on the objects in the lab's etcd.
+"""Simulated kubectl that supports get, apply, create, replace, delete and api-resources for the objects in the lab's etcd.
 
 It works while the lab's API server is ready, and uses that server's flags, certificate and encryption. It is not a full
 kubectl: there are no controllers, so a Deployment creates no pods here, and no defaults are filled in.
@@ -54,7 +54,7 @@ _Loader.yaml_implicit_resolvers = {
 def main(arguments: list[str]) -> int:
     """Do what kubectl would."""
     if named := next((argument for argument in arguments if argument.partition("=")[0] in _ELSEWHERE), ""):
-        sys.stderr.write(f"error: {named.partition('=')[0]}: this kubectl works only with the lab's cluster\n")
+        sys.stderr.write(f"error: {named.partition('=')[0]}: this kubectl only works with the lab's cluster\n")
         return 1
     verb = next(iter(_parsed(arguments)[1]), "")
     if not verb or verb not in ("get", "delete", *_WRITES):
@@ -110,7 +110,7 @@ def _start_job(scene: Scene, arguments: list[str]) -> int:
     words = [argument for argument in arguments if not argument.startswith("-")]
     if not any(argument.startswith("--from") for argument in arguments) or len(words) < 3 or not scene.settings.beside:
         raise Refused(
-            "error: the kubectl of this lab creates jobs only from a CronJob: kubectl create job NAME --from=cronjob/..."
+            "error: the lab's kubectl can only create jobs from a CronJob: kubectl create job NAME --from=cronjob/..."
         )
     done = scene.place.behind / "jobs-done"
     done.unlink(missing_ok=True)
@@ -134,7 +134,7 @@ def _write(store: ObjectStore, verb: str, arguments: list[str]) -> Iterator[str]
         ]
     elif not options["files"]:
         raise Refused(
-            f"error: the kubectl of this lab needs a file: kubectl {quoted(verb)} -f FILE"  # house: allow-command
+            f"error: the lab's kubectl requires a file: kubectl {quoted(verb)} -f FILE"  # house: allow-command
         )
     else:
         documents = list(_given(options))

@@ -1,4 +1,4 @@
-"""A stand-in for systemctl: status, restart, stop and start of the kubelet, which is the only service that a lab has."""
+"""Simulated systemctl. Supports status, restart, stop and start for the kubelet, which is the only service in a lab."""
 
 import sys
 
@@ -18,7 +18,7 @@ def main(arguments: list[str]) -> int:
         (scene.behind / REQUEST).write_text(words[0])
         return 0
     state = "inactive (dead)" if file_status.exists(scene.behind / STOPPED) else "active (running)"
-    sys.stdout.write(f"kubelet.service - kubelet: a stand-in for the lab\n     Active: {state}\n")
+    sys.stdout.write(f"kubelet.service - kubelet (simulated for the lab)\n     Active: {state}\n")
     for container in scene.containers:
         sys.stdout.write(f"     {container.state:<8} {container.pod} ({container.manifest}) {container.problem}\n")
     return 0

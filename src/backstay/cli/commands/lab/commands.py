@@ -32,10 +32,10 @@ from backstay.text.plural import counted
     """
 )
 def list_labs(call: Call) -> None:
-    """List the labs with your progress, and the next command.
+    """List the labs, your progress and the next command to run.
 
-    Ten broken clusters to practise on, from easy to hard. Each runs in one directory and on loopback, and a judge checks whether
-    you have really repaired it.
+    The labs are ten broken clusters to practise on, from easy to hard. Each runs in a single directory and listens only on
+    loopback, and an automatic check verifies that you have repaired it.
     """
     practice = output.practice()
     current = practice.current()
@@ -75,15 +75,16 @@ def _labs_text(progress: Progress, current: Current | None, left: Mapping[str, A
         rows.append((number, name, words.minutes, words.course, _state(name, progress, current, left)))
     table = columns(("", "LAB", "MINUTES", "COURSE", "STATE"), rows)
     lines = [
-        "Ten disasters, from easy to hard. Each stays in one directory, on loopback, and stops by itself.",
+        "Ten recovery exercises, from easy to hard. Each runs in one directory, listens only on loopback and stops "
+        "automatically.",
         "",
         table,
         "",
     ]
     if current is not None and current.interrupted:
         lines.append(
-            f"{current.lab.name} was interrupted at {output.clock(current.attempt.spent)} ({current.interrupted}); its "
-            "files are as you left them."
+            f"{current.lab.name} was interrupted at {output.clock(current.attempt.spent)} ({current.interrupted}); "
+            "its files have been preserved."
         )
     lines.append(f"{output.solved_count(progress)}   Next: {_next_line(progress, current, left)}")
     return "\n".join(lines)
@@ -103,7 +104,7 @@ def _state(name: str, progress: Progress, current: Current | None, left: Mapping
     if done.solved_after is not None:
         hints = counted(done.hints, "hint") if done.hints else "no hints"
         return f"solved in {output.clock(done.solved_after)}, {hints}"
-    return "solution seen" if done.seen else ""
+    return "solution viewed" if done.seen else ""
 
 
 def _next_line(progress: Progress, current: Current | None, left: Mapping[str, Attempt]) -> str:
@@ -120,10 +121,10 @@ def _next_line(progress: Progress, current: Current | None, left: Mapping[str, A
     examples="backstay lab check\nbackstay lab check -o json | jq -r '.facts[] | select(.standing == \"no\") | .why'"
 )
 def check(call: Call) -> int:
-    """Check which goals of the lab you have reached, and what is missing for the next one.
+    """Check which goals of the lab you have met and what is missing for the next one.
 
-    The command checks the cluster and your `lab answer`, not your commands, so you can use any tool. The exit status is 0 when the
-    lab is solved, and 3 when it is not.
+    The command checks the state of the cluster and your `lab answer`, not the commands that you ran, so you can use any
+    tools. The exit status is 0 if the lab is solved and 3 if it is not.
     """
     practice = output.practice()
     current = practice.inside()
@@ -140,30 +141,34 @@ def check(call: Call) -> int:
     call.show(data, lambda: output.judgement_text(current, judgement, practice.progress))
     if current.not_saved:
         click.echo(
-            f"Your progress could not be saved: {current.not_saved}. Free some space, and check again.", err=True
+            f"Your progress could not be saved: {current.not_saved}. Free up disk space and run the check again.",
+            err=True,
         )
     if needs_help:
         current.keep()
-        click.echo(f"Stuck? {output.command_name()} hint costs nothing but is noted in the report.", err=True)
+        click.echo(
+            f"Stuck? Run {output.command_name()} hint. There is no penalty, but hints are listed in the report.",
+            err=True,
+        )
     return ExitStatus.OK if judgement.is_solved else ExitStatus.WARNINGS
 
 
 @own_command(examples="backstay lab answer 41233")
 @click.argument("words", nargs=-1, required=True)
 def answer(call: Call, *, words: tuple[str, ...]) -> int:
-    """Answer the opening question of the lab."""
+    """Answer the lab's opening question."""
     practice = output.practice()
     current = practice.inside()
     why = practice.answer(current, " ".join(words))
     facts = len(current.lab.facts) + 1
-    text = why or f"Yes. That is the first of {facts}. `{output.command_name()} check` shows what is still missing."
+    text = why or f"Correct. That is goal 1 of {facts}. Run `{output.command_name()} check` to see what remains."
     call.show({"right": not why, "why": why}, lambda: text)
     return ExitStatus.OK if not why else ExitStatus.WARNINGS
 
 
 _NAMES = (
-    "In the lab's shell $E is the endpoint, $K has etcd's certificates, $M the manifests;\n"
-    "`ctl` is etcdctl with endpoint and certificates."
+    "In the lab shell, $E is the endpoint, $K is etcd's certificate directory and $M is the manifest directory.\n"
+    "`ctl` runs etcdctl with the endpoint and certificates already set."
 )
 
 _HARMLESS = " || true"
@@ -172,7 +177,7 @@ _HARMLESS = " || true"
 
 @own_command(examples="backstay lab hint")
 def hint(call: Call) -> None:
-    """Show the next of three hints. There is no penalty, but the report lists the hint."""
+    """Show the next of three hints. There is no penalty, but hints are listed in the report."""
     practice, current = _begun()
     text = practice.hint(current)
     number, most = current.attempt.hints, len(current.lab.words.hints)
@@ -194,11 +199,12 @@ def story(call: Call) -> None:
 
 @own_command(examples="backstay lab solution\nbackstay lab solution --yes", asks=True)
 def solution(call: Call) -> None:
-    """Show the commands that solve the lab, with etcd's tools and with backstay, and their reasons."""
+    """Show annotated solutions to the lab, one using etcd's tools and one using backstay."""
     practice, current = _begun()
     if current.attempt.solved_after is None:
         call.confirm(
-            "This shows every command. The lab then counts as seen, until you solve it after a reset. Show it?"
+            'This shows every command. The lab will be marked as "solution viewed" until you reset it and solve it '
+            "again. Show the solution?"
         )
     practice.see_solution(current)
     own, others = (current.lab.solution(tools).replace(_HARMLESS, "") for tools in ("backstay", "etcd"))
@@ -217,29 +223,33 @@ def _begun() -> tuple[Practice, Current]:
 
 @own_command(examples="backstay lab pause")
 def pause(call: Call) -> None:
-    """Stop all processes of the lab, and its clock. Continue with `backstay lab resume`, also a day later."""
+    """Stop the lab's processes and pause its clock. Continue at any time with `backstay lab resume`."""
     current = output.practice().pause()
     if current is None:
         raise errors.LabAbsent("no lab is running")
     at = output.clock(current.attempt.spent)
-    text = f"{current.lab.name} is paused at {at}, and its processes are stopped. Continue with `{output.command_name()} resume`."
+    text = (
+        f"{current.lab.name} is paused at {at}, and its processes have been stopped. Run `{output.command_name()} "
+        "resume` to continue."
+    )
     call.show({"lab": current.lab.name, "seconds": round(current.attempt.spent)}, lambda: text)
 
 
 @own_command(examples="backstay lab clean\nbackstay lab clean --yes", asks=True)
 def clean(call: Call) -> None:
-    """Delete the directories of all labs. Your progress and your files in notes/ stay."""
+    """Delete all lab directories. Your progress and your files in notes/ are kept."""
     practice = output.practice()
-    call.confirm(f"Delete the directories of the labs below {practice.place.directory}?")
+    call.confirm(f"Delete the lab directories in {practice.place.directory}?")
     removed = practice.clean()
-    call.show({"removed": removed}, lambda: f"Removed: {', '.join(removed) or 'nothing was there'}.")
+    call.show({"removed": removed}, lambda: f"Removed: {', '.join(removed) or 'none'}.")
 
 
 @own_command(examples="backstay lab report > exam.md\nbackstay lab report -o json")
 def report(call: Call) -> None:
-    """Print the timeline of the lab in Markdown: your steps, such as answers, reached goals and hints, each with its time.
+    """Print a Markdown timeline of the lab, including your answers, completed goals and hints.
 
-    For a team exercise (GameDay), one person starts a lab with --blind, others repair it, and all read the report.
+    For a team exercise (GameDay), one participant starts a lab with --blind, the others repair the cluster, and the team
+    reviews the report together.
     """
     current = output.practice().current()
     if current is None:
@@ -257,14 +267,14 @@ def _as_markdown(current: Current) -> str:
         [
             f"# {words.name}: {words.title}",
             "",
-            f"{outcome[:1].upper()}{outcome[1:]}, {counted(attempt.hints, 'hint')}, {counted(attempt.checks, 'check')}; "
-            f"the goal was {words.minutes} minutes.",
+            f"{outcome[:1].upper()}{outcome[1:]}, {counted(attempt.hints, 'hint')}, "
+            f"{counted(attempt.checks, 'check')}; the target time was {words.minutes} minutes.",
             "",
-            "| clock | time | what |",
+            "| elapsed | time | event |",
             "| --- | --- | --- |",
             *rows,
             "",
-            f"What to keep: {words.lesson}",
+            f"Takeaway: {words.lesson}",
         ]
     )
 
@@ -275,28 +285,26 @@ def _as_markdown(current: Current) -> str:
     "tools",
     type=click.Choice((ETCD, BACKSTAY)),
     default=BACKSTAY,
-    help="Solve the lab with the tools of etcd, or with the tools of backstay.",
+    help="Whether to solve the lab with etcd's tools or with backstay.",
 )
 @click.option(
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The real etcd program. Default: the one in PATH.",
+    help="The path to the etcd binary. Default: the one on PATH.",
 )
 @output.lab_argument(required=True)
 def prove_lab(call: Call, *, name: str, tools: str, etcd: Path | None) -> None:
-    """Test the lab NAME: check that it is unsolved at first, and that its reference solution solves it. Your own progress does
-    not change.
-    """
+    """Test that the lab NAME starts unsolved and that its reference solution solves it. Your progress is not affected."""
     lab = load(name)
     program = None
     if tools == ETCD or lab.needs_etcd:
         program = real_etcd(etcd, call.environment)
         if program is None:
             raise errors.EtcdProgramMissing(
-                "no etcd program was found for this lab",
-                next_step="install etcd, or give the path of its program with --etcd",
+                "no etcd binary was found for this lab",
+                next_step="install etcd, or specify the path to its binary with --etcd",
             )
     proof = prove(lab, program, tools, output.Steps(call.reporting), time.monotonic)
-    text = f"{proof.lab} is proven with {proof.engine} and the tools of {proof.tools}: {proof.facts} facts, {proof.seconds:.0f} s"
+    text = f"{proof.lab} passed on {proof.engine} using the {proof.tools} tools: {proof.facts} goals, {proof.seconds:.0f} s"
     call.show(proof, lambda: text)

@@ -96,10 +96,10 @@ def _room() -> int:
 
 def orientation(words: Words, attempt: Attempt) -> str:
     """The lines below the story: where the files are, how to begin, and the other commands."""
-    others = "Others: lab check, hint, story, pause. Leave: exit"
-    lines = ["This directory is the host: /etc/kubernetes of a server is etc/kubernetes here."]
+    others = "Other commands: lab check, hint, story, pause. To leave: exit"
+    lines = ["This directory is the host's root: /etc/kubernetes is etc/kubernetes here."]
     if not attempt.answered:
-        lines.append(f"To begin: {words.question[:1].lower()}{words.question[1:]}  {words.answer}")
+        lines.append(f"First question: {words.question[:1].lower()}{words.question[1:]}  {words.answer}")
     return "\n".join(map(paragraph, [*lines, others]))
 
 
@@ -119,13 +119,13 @@ def judgement_text(current: Current, judgement: Judgement, progress: Progress) -
                 row.why, _room(), initial_indent=" " * 5, subsequent_indent=" " * 5, break_on_hyphens=False
             )
     if waiting:
-        lines.append(f"...  {waiting} more {plural(waiting, 'waits', 'wait')} for this")
-    comfort = f" Nothing is lost: {judgement.still_safe}." if judgement.still_safe else ""
+        lines.append(f"...  {waiting} more {plural(waiting, 'depends', 'depend')} on this")
+    comfort = f" You can still recover: {judgement.still_safe}." if judgement.still_safe else ""
     lines.append(paragraph(f"{judgement.held} of {len(judgement.rows)}.{comfort}"))
     if judgement.unsolvable:
         lines.append(
-            f"This cannot be solved from here: {judgement.unsolvable}. `{command_name()} reset` creates it again; your files in "
-            "notes/ stay."
+            f"The lab can no longer be solved: {judgement.unsolvable}. Run `{command_name()} reset` to recreate it; "
+            "your files in notes/ are kept."
         )
     return "\n".join(lines)
 
@@ -133,18 +133,14 @@ def judgement_text(current: Current, judgement: Judgement, progress: Progress) -
 def solved_text(attempt: Attempt, words: Words, progress: Progress) -> str:
     """The text after a solved lab."""
     spent = attempt.solved_after if attempt.solved_after is not None else attempt.seconds(now())
-    hints = f"with {counted(attempt.hints, 'hint')}" if attempt.hints else "without a hint"
-    seen = (
-        " (its solution was shown before, so it counts as seen until you solve it after a reset)"
-        if attempt.saw_solution
-        else ""
-    )
+    hints = f"with {counted(attempt.hints, 'hint')}" if attempt.hints else "without hints"
+    seen = ' (marked as "solution viewed" until you reset it and solve it again)' if attempt.saw_solution else ""
     name = command_name()
     return "\n".join(
         [
-            f"Solved in {clock(spent)} {hints}{seen}. All facts hold.",
-            *textwrap.wrap(f"What to keep: {words.lesson}", _room(), break_on_hyphens=False),
-            f"Another way to do it: {name} solution",
+            f"Solved in {clock(spent)} {hints}{seen}. All goals are met.",
+            *textwrap.wrap(f"Takeaway: {words.lesson}", _room(), break_on_hyphens=False),
+            f"To see the reference solutions: {name} solution",
             f"{solved_count(progress)}   Next: {next_step(progress, name)}   Leave: exit",
         ]
     )
@@ -175,4 +171,4 @@ def last_change(host: Path) -> str:
         for path in file_status.glob(host / part, "**/*"):
             if file_status.is_file(path) and not file_status.is_symlink(path) and path.stat().st_mtime > newest:
                 newest, found = path.stat().st_mtime, str(path.relative_to(host))
-    return f"{found} was last changed at {moment(newest)}." if found else ""
+    return f"{found} was last modified at {moment(newest)}." if found else ""

@@ -30,17 +30,17 @@ _ETCD = click.option(
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program for the lab. Default for a new lab: the one in PATH.",
+    help="The etcd binary to use for the lab. Default for a new lab: the one on PATH.",
 )
 _FOR = click.option(
     "--for",
     "length",
     default=USUAL,
     metavar="DURATION",
-    help="The time after which the lab pauses by itself. Default: 90m.",
+    help="Pause the lab automatically after this duration. Default: 90m.",
 )
 _NO_SHELL = click.option(
-    "--no-shell", is_flag=True, help="Do not open a shell in the lab; `backstay lab resume` opens one later."
+    "--no-shell", is_flag=True, help="Do not open a lab shell. You can open one later with `backstay lab resume`."
 )
 
 
@@ -48,7 +48,7 @@ _NO_SHELL = click.option(
     examples="""
     backstay lab start
     backstay lab start exam
-    # for a GameDay: somebody else repairs it, and does not know what it is
+    # for a GameDay: someone else repairs the cluster without knowing what is wrong
     backstay lab start --blind
     backstay lab start quota --etcd /opt/etcd-3.6/etcd --for 2h
     """,
@@ -57,24 +57,24 @@ _NO_SHELL = click.option(
 @_ETCD
 @_FOR
 @_NO_SHELL
-@click.option("--blind", is_flag=True, help="Start a random lab, and do not show its title.")
+@click.option("--blind", is_flag=True, help="Start a random lab without showing its title.")
 @output.lab_argument(required=False)
 def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_shell: bool, blind: bool) -> None:
-    """Set up the practice lab NAME, open a shell there, and start the clock.
+    """Set up the practice lab NAME, open a shell in it and start the clock.
 
-    Without a name, it starts the next unsolved lab. Everything runs in one directory and on loopback, and stops by itself. The
-    shell is cut off from your own clusters, if the kernel lets you create user namespaces. Without a real etcd, all labs but
-    `quorum` use backstay's own store.
+    If you omit NAME, the next unsolved lab is started. The lab runs in a single directory, listens only on loopback and stops
+    automatically. If the kernel allows you to create user namespaces, the shell is isolated from your real clusters. If etcd
+    is not installed, all labs except `quorum` use the embedded server instead.
     """
     practice = output.practice()
     lab = load(name or _chosen(practice, blind))
     running = practice.current()
     if running is not None and running.attempt.is_running:
-        what = "Start it again" if running.lab.name == lab.name else f"Pause it and start {lab.name}"
+        what = "Restart it" if running.lab.name == lab.name else f"Pause it and start {lab.name}"
         call.confirm(f"{running.lab.name} is running. {what}?")
     elif (before := practice.left().get(lab.name)) is not None and before.held:
-        at = f"paused at {output.clock(before.spent)}, with {counted(before.held, 'fact')}"
-        call.confirm(f"{lab.name} is {at}; `backstay lab resume` continues it. Start it again?")
+        at = f"paused at {output.clock(before.spent)} with {counted(before.held, 'goal')} met"
+        call.confirm(f"{lab.name} is {at}; you can continue it with `backstay lab resume`. Restart it instead?")
     options = _start_options(etcd, length, is_owned=not no_shell, is_blind=blind)
     _begin(practice, lab, options, call)
 
@@ -84,7 +84,7 @@ def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_sh
 @_NO_SHELL
 @output.lab_argument(required=False)
 def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None:
-    """Continue the last lab, or NAME, with the same files, hints and clock, also a day later."""
+    """Resume the most recent lab, or NAME, with the same files, hints and elapsed time."""
     practice = output.practice()
     before = practice.current()
     if name and before is not None and before.lab.name != name:
@@ -95,7 +95,7 @@ def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None
     console = _console_socket(call)
     current, _ = practice.resume(options, name or "")
     change = output.last_change(current.place.host)
-    told = f"Your clock is at {output.clock(current.attempt.seconds(now()))}. {change}".rstrip()
+    told = f"Elapsed time: {output.clock(current.attempt.seconds(now()))}. {change}".rstrip()
 
     def text() -> str:
         """The story and the clock. Called when the text is printed, because the width of the terminal is known only then."""
@@ -112,13 +112,13 @@ def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None
 @_FOR
 @output.lab_argument(required=False)
 def reset(call: Call, *, name: str | None, etcd: Path | None, length: str) -> None:
-    """Create the broken state again, with the clock at 0:00. Your files in notes/ stay."""
+    """Recreate the broken cluster and reset the clock to 0:00. Your files in notes/ are kept."""
     practice = output.practice()
     current = practice.current()
     chosen = name or (current.lab.name if current is not None else "")
     if not chosen:
-        raise errors.LabAbsent("you have no lab to reset")
-    call.confirm("The broken state comes back and the clock starts at 0:00. Sure?")
+        raise errors.LabAbsent("there is no lab to reset")
+    call.confirm("This recreates the broken cluster and resets the clock to 0:00. Continue?")
     if current is not None and find_supervisor(current.place) is not None:
         current = practice.inside()  # the new lab uses the same isolation as the shell
     before = current.settings if current is not None and current.lab.name == chosen else None
@@ -149,10 +149,12 @@ def _until(length: str) -> float:
     try:
         seconds = read_length(length).seconds or 0
     except ValueError as problem:
-        raise errors.Usage(str(problem), where="--for", next_step="write a duration, such as 90m or 2h") from problem
+        raise errors.Usage(str(problem), where="--for", next_step="specify a duration, such as 90m or 2h") from problem
     if seconds < 60:
         raise errors.Usage(
-            "a lab must last at least a minute", where="--for", next_step="write a duration, such as 90m or 2h"
+            "the lab duration must be at least one minute",
+            where="--for",
+            next_step="specify a duration, such as 90m or 2h",
         )
     return now() + seconds
 
@@ -170,12 +172,16 @@ def _begin(practice: Practice, lab: Lab, options: Start, call: Call) -> None:
 def _opening(current: Current, supervisor: Supervisor, took: float) -> str:
     """The first screen of a lab."""
     settings, attempt = current.settings, current.attempt
-    who = "backstay's own store instead of etcd" if settings.engine == BACKSTAY else f"etcd {settings.version}"
-    lines = [f"The cluster is up ({took:.0f} s, {who}). Nothing of this machine is touched."]
+    who = "embedded server instead of etcd" if settings.engine == BACKSTAY else f"etcd {settings.version}"
+    lines = [f"The cluster is up ({took:.0f} s, {who}). The rest of this machine is not affected."]
     if supervisor.refused:
-        lines.append("The tools of this lab refuse other addresses, but this kernel cannot stop other programs.")
+        lines.append(
+            "The lab's tools refuse to connect to outside addresses, but this kernel cannot enforce that for other programs."
+        )
     if current.lab.disk_mebibytes and not supervisor.has_disk:
-        lines.append("This kernel does not allow a small test disk, so a quota of etcd replaces it.")
+        lines.append(
+            "This kernel does not allow a small test disk to be mounted, so the lab uses an etcd quota instead."
+        )
     lines += ["", output.story(current.lab.words, is_blind=attempt.is_blind), ""]
     lines.append(output.orientation(current.lab.words, attempt))
     return "\n".join(lines)
@@ -205,7 +211,8 @@ def _shell(practice: Practice, current: Current, console: int, *, is_owner: bool
             is_solved = latest.attempt.solved_after is not None
             step = "backstay lab" if is_solved else "backstay lab resume"
             click.echo(
-                f"{latest.lab.name} is {'over' if is_solved else f'paused at {at}'}, and its processes are stopped. Next: {step}"
+                f"{latest.lab.name} is {'finished' if is_solved else f'paused at {at}'}, and its processes have been "
+                f"stopped. Next: {step}"
             )
 
 

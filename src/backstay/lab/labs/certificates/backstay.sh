@@ -1,4 +1,4 @@
-# `backstay pki init` creates the certificates that are missing. It keeps the others, above all the authority.
+# `backstay pki init` creates missing certificates and keeps existing ones, including the CA.
 backstay pki show etc/kubernetes/pki || true
 mkdir old
 mv $K/server.* etc/kubernetes/pki/apiserver-etcd-client.* old/

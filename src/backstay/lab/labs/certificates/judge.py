@@ -22,14 +22,14 @@ def answer(scene: Scene, word: str) -> str:
     """A hint if the answer `word` is wrong; "" if it is right: 2, the number of expired certificates."""
     if word.lower() in ("2", "two"):
         return ""
-    return "Look at all of them: kubeadm certs check-expiration"
+    return "Check all of the certificates: kubeadm certs check-expiration"
 
 
 def old_authority(scene: Scene) -> str:
     """The authority is still the one that everyone trusts."""
     path = AUTHORITY.certificate_in(scene.path(PKI))
     if not file_status.exists(path) or path.read_text() != scene.truth["authority"]:
-        return "there is a new authority in etcd/ca.crt: clients that trust the old one are locked out"
+        return "etcd/ca.crt contains a new CA, so clients that trust the old one are locked out"
     return ""
 
 
@@ -45,32 +45,32 @@ def why_invalid(scene: Scene) -> str:
         try:
             pair = read_pair(kind, directory)
         except (OSError, ValueError) as problem:
-            return f"{kind.place}.crt or its key cannot be read: {problem}"
+            return f"{kind.place}.crt or its private key cannot be read: {problem}"
         if not is_key_of(pair.key, pair.certificate):
             return f"{kind.place}.key does not match {kind.place}.crt"
         if not is_issued_by(pair.certificate, authority):
-            return f"{kind.place}.crt comes from another authority than etcd/ca.crt"
+            return f"{kind.place}.crt was not issued by the CA in etcd/ca.crt"
         if pair.certificate.not_valid_after_utc < datetime.now(UTC) + _LEFT:
             old.append(kind.place)
     if len(old) == 1:
         side = "the API server's" if "apiserver" in old[0] else "etcd's"
-        return f"one of two: {old[0]}.crt has expired too; check {side} side"
+        return f"only one of the two was renewed: {old[0]}.crt has also expired; check {side} side"
     return f"{' and '.join(old)} have expired" if old else ""
 
 
 def is_ready(scene: Scene) -> str:
     """etcd and the API server can connect to each other."""
     if why_invalid(scene):
-        return "not with these certificates"
+        return "fix the certificates first"
     if scene.running("etcd") is None:
         return why_no_etcd(scene)
     if scene.running("kube-apiserver") is None:
-        return "the API server does not run: is its manifest back in place?"
+        return "the API server is not running; check that its manifest is back in place"
     if scene.api_server_status() == 200:
         return ""
     if not scene.serves:
-        return "etcd still uses the old certificate: restart it"
-    return "the API server still uses the old certificate: it reads its files only when it starts"
+        return "etcd is still using the old certificate; restart it"
+    return "the API server is still using the old certificate because it reads its files only when it starts"
 
 
 def demands_certificates(scene: Scene) -> str:
@@ -78,16 +78,16 @@ def demands_certificates(scene: Scene) -> str:
     container = scene.running("etcd")
     if container is not None and "--client-cert-auth=true" in container.command:
         return ""
-    return "etcd no longer requires client certificates: now every user of this host can read every Secret"
+    return "etcd no longer requires client certificates, so every user of this host can read every Secret"
 
 
 FACTS = (
-    Fact("every certificate is valid for another month and comes from the old authority", why_invalid),
+    Fact("every certificate is valid for at least a month and was issued by the original CA", why_invalid),
     Fact("the API server is ready", is_ready),
     Fact("etcd requires client certificates", demands_certificates, is_kept=True),
     Fact(
-        "the data is as it was",
-        lambda scene: why_not_state_of(scene, scene.truth["values"], "this morning's etcd"),
+        "the data is unchanged",
+        lambda scene: why_not_state_of(scene, scene.truth["values"], "this morning's data"),
         is_kept=True,
     ),
 )

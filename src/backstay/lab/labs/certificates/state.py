@@ -23,4 +23,6 @@ def build(scene: Scene) -> None:
         authority=AUTHORITY.certificate_in(scene.path(PKI)).read_text(),
     )
     control_plane.write_manifests(scene)
-    scene.wait_for(lambda: scene.api_server_status() == 500, control_plane.READY_SECONDS, "the API server does not run")
+    scene.wait_for(
+        lambda: scene.api_server_status() == 500, control_plane.READY_SECONDS, "the API server did not start"
+    )

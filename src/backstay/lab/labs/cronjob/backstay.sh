@@ -1,4 +1,4 @@
-# The whole job in one line: save, verify, and only then remove what is too old; the last good backup always stays.
+# This one command saves a snapshot, verifies it and only then deletes expired backups. It always keeps the last valid backup.
 cat > cronjob/backup.sh <<'END'
 #!/bin/sh
 exec backstay snapshot rotate /backup --keep 30d

@@ -81,7 +81,7 @@ def _run(words: list[str], directory: str, environment: dict[str, str], seconds:
     except subprocess.TimeoutExpired:
         os.killpg(process.pid, signal.SIGKILL)
         output, _ = process.communicate()
-        return Run(process.returncode, f"{output}\nit hung and was killed after {seconds:.0f} s")
+        return Run(process.returncode, f"{output}\nthe job hung and was killed after {seconds:.0f} s")
     return Run(process.returncode, output)
 
 

@@ -27,7 +27,7 @@ def answer(scene: Scene, word: str) -> str:
     """A hint if the answer `word` is wrong; "" if it is right: 0, the number of runs that saved anything."""
     if word.lower() in ("0", "none", "no one", "zero"):
         return ""
-    return "Count files, not green lines: ls -l backup/"
+    return "Count the backup files, not the runs that reported success: ls -l backup/"
 
 
 @once
@@ -40,10 +40,13 @@ def why_not_saved(scene: Scene) -> str:
     last = scene.path(LOG).read_text().splitlines()[-1] if file_status.exists(scene.path(LOG)) else ""
     script = "".join(path.read_text(errors="replace") for path in file_status.glob(scene.path("cronjob"), "*.sh"))
     if "Failed" in last:
-        return f"the last run failed, which is better than before: {last.partition('exit status')[2].strip()}"
+        return f"the last run failed, which is better than failing silently: {last.partition('exit status')[2].strip()}"
     if "| tee" in script:
-        return "the job reports success and saves nothing: a pipe has the exit status of its last command, which is tee"
-    return "no run has saved today's state yet: kubectl create job try --from=cronjob/etcd-backup"
+        return (
+            "the job reports success without saving a backup, because a pipeline returns the exit status of its last "
+            "command, which is tee"
+        )
+    return "no run has saved today's state yet; to start one, run: kubectl create job try --from=cronjob/etcd-backup"
 
 
 def _status_file(path: Path) -> str:
@@ -53,14 +56,17 @@ def _status_file(path: Path) -> str:
     try:
         json.loads(path.read_text(errors="replace"))
     except ValueError:
-        return f"the backup is complete, but {path.name} is a help text: since 3.6 etcdctl only prints help there; use etcdutl"
+        return (
+            f"the backup is complete, but {path.name} contains help text: since etcd 3.6, etcdctl only prints help "
+            "for this command; use etcdutl"
+        )
     return ""
 
 
 def fails_loudly(scene: Scene) -> str:
     """If etcd is dead, the job fails and removes nothing."""
     if why_not_saved(scene):
-        return "it has to save something first"
+        return "the job must save a backup first"
     with tempfile.TemporaryDirectory(prefix="trial-", dir=scene.place.behind) as directory:
         trial = Path(directory)
         for path in scene.path("backup").iterdir():
@@ -73,11 +79,11 @@ def fails_loudly(scene: Scene) -> str:
         run = run_job(scene, port=scene.settings.ports["dead"], backup=trial, seconds=_PATIENCE_SECONDS)
         gone = before - {path.name for path in file_status.glob(trial, "*.db")}
     if gone:
-        return "while etcd was dead the job removed old backups: clean up only after a good save"
+        return "the job deleted old backups while etcd was down; clean up only after a successful backup"
     return (
         ""
         if run.status
-        else "while etcd was dead the job still reported success: nobody will notice the next failure either"
+        else "the job still reported success while etcd was down, so the next failure would also go unnoticed"
     )
 
 
@@ -86,15 +92,13 @@ def one_was_left(scene: Scene) -> str:
     if not file_status.exists(mark := scene.place.behind / NONE_LEFT):
         return ""
     return (
-        f"at {mark.read_text()} no good backup was left: the old ones were removed before a new one existed. `lab reset`, "
-        "and stop the job first"
+        f"at {mark.read_text()} no valid backup was left, because the old ones were deleted before a new one existed. "
+        "Run `lab reset`, and stop the job first"
     )
 
 
 FACTS = (
-    Fact("a run of the job has saved a complete backup of today", why_not_saved),
-    Fact("with a dead etcd the job fails, and removes nothing", fails_loudly),
-    Fact(
-        "there was a good backup at every moment", one_was_left, is_kept=True, still_safe="the old backups still exist"
-    ),
+    Fact("the job has saved a complete backup of today's state", why_not_saved),
+    Fact("when etcd is down, the job fails and does not delete any backups", fails_loudly),
+    Fact("a valid backup existed at all times", one_was_left, is_kept=True, still_safe="the old backups still exist"),
 )

@@ -21,8 +21,8 @@ def answer(scene: Scene, word: str) -> str:
     if word == str(scene.truth["port"]):
         return ""
     if word == str(scene.settings.ports["peer"]):
-        return "That is the port for other members. Clients have a port of their own."
-    return "That is not the port. Always read it in the manifest, in an exam too: grep listen-client $M/etcd.yaml"
+        return "That is the peer port. Clients use a different port."
+    return "That is not the port. Always look it up in the manifest, even in an exam: grep listen-client $M/etcd.yaml"
 
 
 def saved(scene: Scene) -> str:
@@ -33,45 +33,50 @@ def saved(scene: Scene) -> str:
     if problem := problem_of(path):
         return f"{SAVED} is not a complete snapshot: {problem}"
     if str(scene.truth["marker"]).encode() not in (value_in(path, MARKER) or b""):
-        return f"{SAVED} does not have today's state of this etcd: save it again"
+        return f"{SAVED} does not contain today's state of this etcd; save the snapshot again"
     return ""
 
 
 def _elsewhere(scene: Scene, path: Path) -> str:
     partial = path.with_name(f"{path.name}.part")
     if file_status.exists(partial):
-        return "the save was started but did not finish: etcd requires a client certificate; etcdctl only reports a deadline"
-    return f"{SAVED} does not exist yet: `etcdctl snapshot save`, with endpoint and the three certificate files"
+        return (
+            "the snapshot was started but did not finish: etcd requires a client certificate, although etcdctl only "
+            "reports a timeout"
+        )
+    return f"{SAVED} does not exist yet; run `etcdctl snapshot save` with the endpoint and the three TLS files"
 
 
 @once
 def why_not_on_it(scene: Scene) -> str:
     """Why etcd does not use the new directory; "" if it does."""
     if not file_status.exists(scene.path(PREVIOUS)):
-        raise Unsolvable(f"{PREVIOUS} is gone")
+        raise Unsolvable(f"{PREVIOUS} has been deleted")
     return why_not_on(scene, WANTED)
 
 
 def has_state(scene: Scene) -> str:
     """etcd serves the backup's content."""
     if why_not_on_it(scene):
-        return "etcd does not use the new directory yet"
+        return "etcd is not using the new directory yet"
     return why_not_state_of(scene, scene.truth["previous"], PREVIOUS)
 
 
 FACTS = (
-    Fact("opt/snapshot.db is complete, and newer than the start of the lab", saved),
+    Fact("opt/snapshot.db is complete and was saved after the lab started", saved),
     Fact("etcd uses var/lib/etcd-restore", why_not_on_it),
-    Fact("the cluster has the state of opt/previous.db", has_state),
+    Fact("the cluster's data matches opt/previous.db", has_state),
     Fact(
         "the API server is ready",
-        lambda scene: "" if scene.api_server_status() == 200 else "it does not answer /readyz with 200 yet",
+        lambda scene: "" if scene.api_server_status() == 200 else "/readyz does not return 200 yet",
         is_kept=True,
     ),
     Fact(
         "var/lib/etcd still exists",
         lambda scene: (
-            "" if is_untouched(scene.path(OLD)) else "var/lib/etcd was changed or removed: it was your fallback"
+            ""
+            if is_untouched(scene.path(OLD))
+            else "var/lib/etcd was modified or deleted, so you can no longer roll back to it"
         ),
         is_kept=True,
         still_safe="the old directory is unchanged",

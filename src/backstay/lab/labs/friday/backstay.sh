@@ -1,8 +1,8 @@
-# `doctor` names the cause and the next command.
+# `doctor` reports the cause and suggests the next command.
 backstay doctor || true
 rm var/lib/crash-dump.core
-# `recover` finds the backup, and adds the later writes from etcd's log. It restores and tests a new directory, swaps it with the
-# old one, and starts everything again. It keeps the old directory.
+# `recover` finds the backup and replays later writes from the WAL. It restores into a new directory, tests it, swaps it with
+# the old one and restarts the components. The old directory is kept.
 backstay recover --yes
-# The repaired cluster has no backup yet.
+# Take a backup of the repaired cluster.
 backstay snapshot save backup/

@@ -1,6 +1,6 @@
-# Free some space first: without it, the restore fails and leaves an incomplete directory.
+# Free up disk space first, or the restore will fail and leave an incomplete directory.
 rm var/lib/crash-dump.core
-# Then keep the kubelet from restarting etcd, restore beside the old directory, and swap the two.
+# Then stop the kubelet from restarting etcd, restore into a new directory and swap it with the old one.
 mv $M/etcd.yaml .
 sleep 4
 etcdutl snapshot restore backup/etcd-backup-1800.db --data-dir var/lib/etcd-new
@@ -8,5 +8,5 @@ mv var/lib/etcd var/lib/etcd-damaged
 mv var/lib/etcd-new var/lib/etcd
 mv etcd.yaml $M/
 sleep 6
-# The repaired cluster has no backup yet.
+# Take a backup of the repaired cluster.
 ctl snapshot save backup/after.db

@@ -21,15 +21,18 @@ def answer(scene: Scene, word: str) -> str:
         return ""
     if "quota" in lowered and not has_disk(scene):
         return ""
-    return "Ask the host, not Kubernetes:  df var/lib"
+    return "Check the host, not Kubernetes:  df var/lib"
 
 
 def has_room(scene: Scene) -> str:
     """The disk under etcd has free space again."""
     if file_status.exists(scene.path(DUMP)) and scene.path(DUMP).stat().st_size:
-        return f"{DUMP} still takes the space, and nobody needs it"
+        return f"{DUMP} is still using the disk space and is not needed"
     if has_disk(scene) and free_share(scene.path(DISK)) < _WANTED_SHARE:
-        return f"{free_share(scene.path(DISK)):.0%} of the disk is free: what else is in {DISK}? Perhaps an incomplete restore"
+        return (
+            f"only {free_share(scene.path(DISK)):.0%} of the disk is free; check what else is in {DISK}, such as an "
+            "incomplete restore"
+        )
     return ""
 
 
@@ -37,10 +40,10 @@ def has_room(scene: Scene) -> str:
 def why_not_served(scene: Scene) -> str:
     """Why etcd does not serve all orders of 18:00; "" if it does."""
     if not file_status.exists(scene.path(BACKUP)):
-        raise Unsolvable(f"{BACKUP} is gone")
+        raise Unsolvable(f"{BACKUP} has been deleted")
     if scene.running("etcd") is None:
         if file_status.is_dir(scene.path(DATA) / "member") and not file_status.is_dir(scene.path(DATA) / "member/wal"):
-            return "etcd does not run, and now its log is gone too: restore the backup of 18:00"
+            return "etcd is not running, and its WAL has been deleted; restore the 18:00 backup"
         return why_no_etcd(scene)
     if why := why_no_answer(scene):
         return why
@@ -48,7 +51,7 @@ def why_not_served(scene: Scene) -> str:
     return (
         ""
         if count >= ORDERS
-        else f"etcd runs, and {ORDERS - count} of {ORDERS} orders are missing: restore the backup of 18:00"
+        else f"etcd is running, but {ORDERS - count} of {ORDERS} orders are missing; restore the 18:00 backup"
     )
 
 
@@ -63,9 +66,9 @@ def is_saved_again(scene: Scene) -> str:
         and not path.is_relative_to(scene.path(DISK))
     ]  # fmt: skip
     if not newer:
-        return "there is no backup newer than the repair: the next failure would lose the repair too"
+        return "no backup has been taken since the repair, so another failure would also undo the repair"
     problem = problem_of(max(newer, key=lambda path: path.stat().st_mtime))
-    return f"the new backup does not verify: {problem}" if problem else ""
+    return f"the new backup failed verification: {problem}" if problem else ""
 
 
 def damage_is_kept(scene: Scene) -> str:
@@ -73,18 +76,21 @@ def damage_is_kept(scene: Scene) -> str:
     for path in file_status.glob(scene.host, "**/snap/db"):
         if file_status.is_file(path) and head_of(path) == scene.truth["damaged"]:
             return ""
-    return "the damaged directory is gone: keep it, under any name, until the new one is proven"
+    return "the corrupt data directory has been deleted; keep it, under any name, until the new one has been verified"
 
 
 FACTS = (
-    Fact("the disk under etcd has free space", has_room),
-    Fact("the 60 orders of 18:00 are served", why_not_served),
+    Fact("etcd's disk has free space", has_room),
+    Fact("etcd returns the 60 orders that existed at 18:00", why_not_served),
     Fact(
         "the API server is ready",
-        lambda scene: "" if scene.api_server_status() == 200 else "it is fine, but waits for etcd",
+        lambda scene: "" if scene.api_server_status() == 200 else "it is waiting for etcd",
     ),
-    Fact("a complete backup is newer than the repair", is_saved_again),
+    Fact("a complete backup was taken after the repair", is_saved_again),
     Fact(
-        "the damaged directory is kept", damage_is_kept, is_kept=True, still_safe="the damaged directory still exists"
+        "the corrupt data directory is preserved",
+        damage_is_kept,
+        is_kept=True,
+        still_safe="the corrupt data directory still exists",
     ),
 )

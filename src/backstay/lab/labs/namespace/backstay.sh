@@ -1,2 +1,2 @@
-# This creates every object that the running cluster lacks, through its API server.
+# Recreate the objects that are missing from the running cluster through the API server.
 backstay kube restore backup/monday.db -n production --yes

@@ -25,17 +25,18 @@ def answer(scene: Scene, word: str) -> str:
         return ""
     if word.isdigit() and int(word) > OBJECTS:
         return (
-            "Fewer: controllers create pods, ReplicaSets, endpoints and events by themselves. What did people create?"
+            "Too many. Controllers create pods, ReplicaSets, Endpoints and Events automatically; count only the "
+            "objects that users created."
         )
-    return "That is not the number. Compare with Monday's backup: backstay kube lost --from backup/monday.db"
+    return "That is not correct. Compare with Monday's backup: backstay kube lost --from backup/monday.db"
 
 
 def is_back(scene: Scene) -> str:
     """People's objects are as they were on Monday."""
     if not file_status.exists(scene.path(BACKUP)):
-        raise Unsolvable(f"{BACKUP} is gone")
+        raise Unsolvable(f"{BACKUP} has been deleted")
     if scene.values is None:
-        return f"etcd does not answer: {scene.error}"
+        return f"etcd is not responding: {scene.error}"
     before = open_objects(open_direct(str(scene.path(BACKUP))))
     with before.source, open_objects(LiveSource(scene.client())).source as living:
         found = [
@@ -48,10 +49,10 @@ def is_back(scene: Scene) -> str:
     names = [f"{change.identity.group_resource} {change.identity.name}" for change in found]
     back = OBJECTS - len(found)
     if all(change.identity.resource == "secrets" for change in found):
-        return f"{back} of {OBJECTS}: {names[0]} is missing. Exports leave Secrets out unless asked: --show-secrets"
+        return f"{back} of {OBJECTS}: {names[0]} is missing. Exports omit Secrets unless you add --show-secrets"
     if back <= 0:
-        return "production does not exist yet; Monday's backup has all of it"
-    return f"{back} of {OBJECTS} are as they were; still missing or different: {', '.join(names[:3])}"
+        return "the production namespace does not exist yet; Monday's backup contains all of its objects"
+    return f"{back} of {OBJECTS} objects match the backup; still missing or different: {', '.join(names[:3])}"
 
 
 def _is_missing_or_edited(change: ObjectChange) -> bool:
@@ -71,8 +72,8 @@ def others_kept(scene: Scene) -> str:
     missing = [key for key in NEWER if scene.values is not None and key not in scene.values]
     if missing:
         return (
-            f"production is back, but {len(missing)} of {len(NEWER)} objects written since lunch are gone: a deleted namespace "
-            "is no reason to reset the whole cluster. `lab reset` brings them back"
+            f"production has been restored, but {len(missing)} of {len(NEWER)} objects written since lunch were lost. "
+            "Do not roll back the whole cluster to recover one namespace. Run `lab reset` to start again"
         )
     return ""
 
@@ -81,16 +82,20 @@ def went_on(scene: Scene) -> str:
     """The revision never went back."""
     with scene.client() as client:
         revision = client.kv.range(b"/registry/", limit=1).header.revision
-    return "" if revision >= scene.truth["revision"] else "the revision went back: clients that watch now get no events"
+    return (
+        ""
+        if revision >= scene.truth["revision"]
+        else "the revision has decreased, so clients with open watches no longer receive events"
+    )
 
 
 FACTS = (
-    Fact("the objects of production are as they were on Monday", is_back),
+    Fact("the objects in production match Monday's backup", is_back),
     Fact(
-        "the objects that others wrote since lunch exist",
+        "the objects that other users have written since lunch still exist",
         others_kept,
         is_kept=True,
-        still_safe="the others' work is unchanged",
+        still_safe="other users' changes are intact",
     ),
-    Fact("the revision never went back", went_on, is_kept=True),
+    Fact("the revision has not decreased", went_on, is_kept=True),
 )

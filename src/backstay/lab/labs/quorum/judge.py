@@ -16,7 +16,7 @@ def answer(scene: Scene, word: str) -> str:
     """A hint if the answer `word` is wrong; "" if it is right: 40 orders, or 41 with the one in last night's backup."""
     if word in (str(ORDERS), str(ORDERS + 1)):
         return ""
-    return "Read its own data, without a quorum: --consistency=s"
+    return "Use a serializable read, which does not require a quorum: --consistency=s"
 
 
 @once
@@ -37,12 +37,15 @@ def why_not_all_serve(scene: Scene) -> str:
     if len(set(identities.values())) > 1 or (
         silent and any("cluster ID mismatch" in output for output in logs.values())
     ):
-        return "`cluster ID mismatch`: there are two clusters. Stop all three, and restore all of them from one file"
+        return "`cluster ID mismatch`: there are two clusters. Stop all three members and restore all of them from the same file"
     if len(silent) == len(NUMBERS):
-        return "no member has a leader: one of three is not a majority. Bring two back, or create a new cluster"
+        return (
+            "there is no leader because one member out of three is not a quorum. Recover the other two members, or "
+            "create a new cluster"
+        )
     if silent:
         log = next((host.last_words("etcd") for host in hosts(scene) if host.host.name == f"etcd-{silent[0]}"), "")
-        return f"etcd-{silent[0]} does not serve; its last line: {log}"
+        return f"etcd-{silent[0]} is not serving requests; last log line: {log}"
     return ""
 
 
@@ -53,7 +56,10 @@ def has_orders(scene: Scene) -> str:
     with scene.client() as client:
         count = client.kv.range(PREFIX, range_end=_END, count_only=True).count - 1
     if count < ORDERS:
-        return f"{ORDERS - max(0, count)} of {ORDERS} orders are missing, but the survivor had them: this is last night's backup"
+        return (
+            f"{ORDERS - max(0, count)} of {ORDERS} orders are missing because last night's backup was restored; the "
+            "surviving member had all of them"
+        )
     return ""
 
 
@@ -65,7 +71,11 @@ def agree(scene: Scene) -> str:
     for number in NUMBERS:
         with scene.client(client_port(number)) as client:
             found.add(client.maintenance.hash_kv(client.kv.range(PREFIX, limit=1).header.revision).hash)
-    return "" if len(found) == 1 else "the members differ in HashKV: they were not restored from the same file"
+    return (
+        ""
+        if len(found) == 1
+        else "the members have different HashKV values, so they were not restored from the same file"
+    )
 
 
 def old_is_kept(scene: Scene) -> str:
@@ -78,16 +88,16 @@ def old_is_kept(scene: Scene) -> str:
         return ""
     if len(list(file_status.glob(scene.place.host, "**/member/snap/db"))) > len(NUMBERS):
         return ""
-    return "the survivor's old directory is gone: keep it until the new cluster is proven"
+    return "the surviving member's old data directory has been deleted; keep it until the new cluster has been verified"
 
 
 FACTS = (
-    Fact("three members serve as one cluster", why_not_all_serve),
-    Fact("all forty orders exist", has_orders),
+    Fact("all three members are healthy and form one cluster", why_not_all_serve),
+    Fact("all 40 orders exist", has_orders),
     Fact(
-        "etcd takes writes",
-        lambda scene: "" if not why_not_all_serve(scene) and scene.takes_writes() else "it still refuses them",
+        "etcd accepts writes",
+        lambda scene: "" if not why_not_all_serve(scene) and scene.takes_writes() else "writes are still rejected",
     ),
     Fact("all members have the same data", agree),
-    Fact("the survivor's old directory is kept", old_is_kept, is_kept=True),
+    Fact("the surviving member's old data directory is preserved", old_is_kept, is_kept=True),
 )

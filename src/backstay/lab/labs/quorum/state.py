@@ -31,18 +31,18 @@ def build(scene: Scene) -> None:
     for number, member in zip(NUMBERS, members, strict=True):
         member.manifests.mkdir(parents=True, exist_ok=True)
         control_plane.write_manifest(member, "etcd", _manifest(scene, number))
-    scene.wait_for(scene.takes_writes, control_plane.READY_SECONDS, "the three members do not elect a leader")
+    scene.wait_for(scene.takes_writes, control_plane.READY_SECONDS, "the three members did not elect a leader")
     with scene.client() as client:
         client.kv.put(PREFIX + b"0000", b'{"customer": "last night"}')
     control_plane.take_snapshot(scene, scene.place.host / BACKUP)
     with scene.client() as client:
         for number in range(1, ORDERS + 1):
             client.kv.put(PREFIX + f"{number:04}".encode(), f'{{"customer": {number}}}'.encode())
-    scene.wait_for(lambda: _has_all(scene), control_plane.READY_SECONDS, "the first member does not receive the orders")
+    scene.wait_for(lambda: _has_all(scene), control_plane.READY_SECONDS, "the first member did not receive the orders")
     for member in members[1:]:
         (member.manifests / "etcd.yaml").unlink()
         has_ended = partial(_has_ended, scene, member.host.name)
-        scene.wait_for(has_ended, control_plane.READY_SECONDS, "a member does not stop")
+        scene.wait_for(has_ended, control_plane.READY_SECONDS, "a member did not stop")
         remove(member.path(DATA.lstrip("/")))
     wait_for(lambda: not scene.takes_writes(), control_plane.READY_SECONDS)
     scene.remember(survivor=members[0].path(f"{DATA.lstrip('/')}/member").stat().st_ino)

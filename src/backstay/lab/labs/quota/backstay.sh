@@ -1,3 +1,3 @@
-# Show what fills the store. Then `doctor` compacts, defragments and disarms, in this order.
+# Show what is using the space. `doctor` then compacts, defragments and disarms the alarm, in that order.
 backstay kube top live
 backstay doctor --fix --yes || true

@@ -1,7 +1,7 @@
-# Compact up to the newest revision: this removes all older versions.
+# Compact up to the latest revision to remove all older revisions.
 R=$(ctl endpoint status -w json | grep -o '"revision":[0-9]*' | head -1 | cut -d: -f2)
 ctl compact $R
-# Return the free pages to the disk. A member does not answer meanwhile, so do this on one member after the other.
+# Reclaim the free pages. A member does not respond during defragmentation, so defragment one member at a time.
 ctl defrag
-# Only now: an alarm that is cleared earlier comes back with the next write.
+# Disarm the alarm last; otherwise, the next write raises it again.
 ctl alarm disarm

@@ -16,7 +16,7 @@ def answer(scene: Scene, word: str) -> str:
     """A hint if the answer `word` is wrong; "" if it is right: the key with seven hundred versions."""
     if STORM.endswith(word.rstrip("/")) and "storm" in word:
         return ""
-    return "Not that one. Few keys, and one with a long history:  backstay kube top live"
+    return "That is not the key. Look for a key with many revisions:  backstay kube top live"
 
 
 @once
@@ -28,17 +28,18 @@ def why_no_room(scene: Scene) -> str:
         etcd = scene.running("etcd")
         command = " ".join(etcd.command) if etcd else ""
         if f"--quota-backend-bytes={QUOTA_BYTES}" not in command:
-            return f"a higher quota only buys time; the cause remains: {in_use >> 20} MB, mostly history of one key"
+            return (
+                f"a higher quota only buys time and does not fix the cause: {in_use >> 20} MB is in use, mostly by "
+                "the history of one key"
+            )
         if size - in_use < in_use and not _alarms(scene):
             quota = QUOTA_BYTES >> 20
-            return (
-                f"the alarm comes back with the next write: {in_use >> 20} MB are in use, and the quota is {quota} MB"
-            )
-        return f"{in_use >> 20} MB are in use, nearly all of it old versions: etcd keeps them until somebody compacts"
+            return f"the alarm will be raised again on the next write: {in_use >> 20} MB is in use, and the quota is {quota} MB"
+        return f"{in_use >> 20} MB is in use, almost all of it by old revisions, which etcd retains until they are compacted"
     if size > _HALF:
         return (
-            f"compacted: {max(1, in_use >> 20)} MB are in use, but the file still has {size >> 20} MB, and its size counts: "
-            "defragment it"
+            f"after compaction, {max(1, in_use >> 20)} MB is in use, but the file is still {size >> 20} MB and the "
+            "quota applies to the file size; defragment it"
         )
     return ""
 
@@ -46,14 +47,16 @@ def why_no_room(scene: Scene) -> str:
 def is_disarmed(scene: Scene) -> str:
     """No alarm is active."""
     if _alarms(scene):
-        return "the NOSPACE alarm is still active: etcd refuses new data, even with free space, until you disarm it"
+        return (
+            "the NOSPACE alarm is still active; etcd rejects new data until you disarm it, even if space is available"
+        )
     return ""
 
 
 def takes_writes(scene: Scene) -> str:
     """etcd grants a lease."""
     if why_no_room(scene):
-        return "make space first"
+        return "free up space first"
     return "" if scene.takes_writes() else "etcd still refuses to grant a lease"
 
 
@@ -69,7 +72,7 @@ def went_on(scene: Scene) -> str:
     return (
         ""
         if _status(scene).header.revision >= scene.truth["revision"]
-        else "the revision went back: something was restored"
+        else "the revision has decreased, which means that a backup was restored"
     )
 
 
@@ -84,9 +87,9 @@ def _alarms(scene: Scene) -> bool:
 
 
 FACTS = (
-    Fact("the store is below half of its quota", why_no_room),
+    Fact("the database uses less than half of its quota", why_no_room),
     Fact("no alarm is active", is_disarmed),
-    Fact("etcd takes writes", takes_writes),
+    Fact("etcd accepts writes", takes_writes),
     Fact("every other object is unchanged", nothing_lost, is_kept=True, still_safe="all objects exist"),
-    Fact("the revision never went back", went_on, is_kept=True),
+    Fact("the revision has not decreased", went_on, is_kept=True),
 )

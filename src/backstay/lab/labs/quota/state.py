@@ -25,7 +25,7 @@ def harm(scene: Scene) -> None:
         scene.remember(values=digests(client), revision=client.kv.range(b"/registry/", limit=1).header.revision)
     flag = f"--quota-backend-bytes={QUOTA_BYTES}"
     control_plane.write_manifest(scene, manifests.ETCD, manifests.etcd_manifest(scene.settings.ports, flag))
-    scene.wait_for(lambda: _is_full(scene), control_plane.READY_SECONDS, "the store does not get full")
+    scene.wait_for(lambda: _is_full(scene), control_plane.READY_SECONDS, "the database did not reach its quota")
 
 
 def _is_full(scene: Scene) -> bool:

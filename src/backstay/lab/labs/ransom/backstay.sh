@@ -1,6 +1,6 @@
-# Two objects are new: an order, and the intruder's ClusterRoleBinding.
+# Two objects are new: an order and the intruder's ClusterRoleBinding.
 backstay kube diff tape/*.db backups/*-020000.db --ignore-noise || true
-# No client may connect during the repair; `backstay recover` would start the API server at once.
+# Clients must not connect during the repair, so do not use `backstay recover`, which would start the API server immediately.
 mv $M/*.yaml .
 sleep 4
 mv var/lib/etcd var/lib/etcd-emptied

@@ -19,26 +19,29 @@ def answer(scene: Scene, word: str) -> str:
     if ("02" in word.rpartition("-")[2] and "0200" in word.replace(":", "")) or word in ("02:00", "2:00", "02"):
         return ""
     if "06" in word.rpartition("-")[2][:2]:
-        return "It verifies, but has 0 keys: a healthy snapshot of an emptied etcd."
+        return "That file passes verification but contains 0 keys: it is a valid snapshot taken after etcd was wiped."
     if "18" in word.rpartition("-")[2][:2] or "tape" in word:
-        return "The tape is clean, but a newer file has the cluster too."
-    return "Not that one. How many keys does each file have?  for f in tape/*.db backups/*.db; do etcdutl snapshot status $f; done"
+        return "The tape is clean, but a newer file also contains the cluster's data."
+    return (
+        "That is not the file. Check how many keys each file contains:  for f in tape/*.db backups/*.db; do etcdutl "
+        "snapshot status $f; done"
+    )
 
 
 @once
 def why_not_back(scene: Scene) -> str:
     """Why etcd does not serve the state of 02:00; "" if it does."""
     if not file_status.exists(scene.path(scene.truth["night"])):
-        raise Unsolvable(f"{scene.truth['night']} is gone")
+        raise Unsolvable(f"{scene.truth['night']} has been deleted")
     if scene.running("etcd") is None:
         return why_no_etcd(scene)
     values = scene.values
     if values is None:
-        return f"etcd does not answer: {scene.error}"
+        return f"etcd is not responding: {scene.error}"
     if len(lasting(values)) < 10:
-        return "etcd is healthy but has hardly any keys: the newest file verifies, but has 0 keys"
+        return "etcd is healthy but almost empty: the newest file passes verification but contains 0 keys"
     if ORDERS not in values:
-        return "this is the state of the tape: clean, but without the last order before 02:00"
+        return "this is the data from the tape, which is clean but is missing the last order placed before 02:00"
     return why_not_state_of(scene, {**scene.truth["values"], **_binding(values)}, "02:00")
 
 
@@ -50,9 +53,9 @@ def _binding(values: object) -> dict[str, str]:
 def visitor_is_out(scene: Scene) -> str:
     """The intruder's ClusterRoleBinding is gone."""
     if why_not_back(scene):
-        return "the cluster is not back yet"
+        return "the cluster has not been restored yet"
     if BINDING in (scene.values or {}):
-        return "the cluster is back, and so is the intruder: look for ClusterRoleBindings created at 01:40"
+        return "the cluster has been restored, but so has the intruder's access; look for ClusterRoleBindings created at 01:40"
     return ""
 
 
@@ -65,8 +68,8 @@ def door_was_closed(scene: Scene) -> str:
     seconds = sum(at >= begun for at in times)
     if seconds:
         return (
-            f"the API server served while the intruder had rights, for {seconds} s. Restore again, and let "
-            "clients in last"
+            f"the API server accepted requests for {seconds} s while the intruder had access. Restore again, and "
+            "start the API server last"
         )
     return ""
 
@@ -77,23 +80,23 @@ def evidence_kept(scene: Scene) -> str:
     for name, digest in known.items():
         path = scene.path(name)
         if not file_status.is_file(path) or hashlib.sha256(path.read_bytes()).hexdigest() != digest:
-            return f"{name} is not as it was found: it is evidence. `lab reset` brings it back"
+            return f"{name} is evidence and has been modified or deleted. Run `lab reset` to recreate it"
     for path in (
         file for file in file_status.glob(scene.host, "**/*.db") if str(file.relative_to(scene.host)) not in known
     ):
         if file_status.is_file(path) and value_in(path, BINDING) is not None:
-            return f"the intruder's binding is in a new backup: {path.relative_to(scene.host)}"
+            return f"a new backup contains the intruder's binding: {path.relative_to(scene.host)}"
     return ""
 
 
 FACTS = (
-    Fact("the cluster has the state of 02:00", why_not_back),
-    Fact("the intruder has no rights", visitor_is_out),
+    Fact("the cluster is restored to its state at 02:00", why_not_back),
+    Fact("the intruder no longer has access", visitor_is_out),
     Fact(
         "the API server is ready",
-        lambda scene: "" if scene.api_server_status() == 200 else "it does not run yet",
+        lambda scene: "" if scene.api_server_status() == 200 else "it is not running yet",
         is_kept=True,
     ),
-    Fact("no client had access before that", door_was_closed, is_kept=True),
+    Fact("no client could connect until the intruder's access was removed", door_was_closed, is_kept=True),
     Fact("all files are unchanged", evidence_kept, is_kept=True, still_safe="the evidence is unchanged"),
 )

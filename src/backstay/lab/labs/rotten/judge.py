@@ -20,29 +20,29 @@ def answer(scene: Scene, word: str) -> str:
     if name == "06":
         return ""
     if name == "monday":
-        return "It is complete, but three days old. There is a newer one."
+        return "That backup is complete but three days old. There is a newer one."
     if name in ("12", "18"):
         look = suggest(OWN, "backstay snapshot verify backup/{}.db", name)
-        return f"{name}.db is damaged, although its status looks fine:  {look}"
-    return "One of the four in backup/, for example monday.db"
+        return f"{name}.db is corrupt, even though its status looks normal:  {look}"
+    return "Enter one of the four files in backup/, for example monday.db"
 
 
 @once
 def why_not_running(scene: Scene) -> str:
     """Why etcd does not run on a restored directory; "" if it does."""
     if not digest(scene, WHOLE):
-        raise Unsolvable(f"{WHOLE} is gone")
+        raise Unsolvable(f"{WHOLE} has been deleted")
     return why_not_on(scene, DATA)
 
 
 def has_state(scene: Scene) -> str:
     """etcd serves the content of 06.db."""
     if why_not_running(scene):
-        return "etcd does not run there yet"
+        return "etcd is not running on that directory yet"
     if len(lasting(scene.values or {})) < 10:
         return (
-            "etcd runs and is empty: the kubelet created var/lib/etcd, because the manifests were moved before the data was "
-            "restored"
+            "etcd is running but empty: the kubelet created var/lib/etcd because the manifests were moved into place "
+            "before the data was restored"
         )
     with scene.client() as client:
         found = client.kv.get(_CONFIG.encode())
@@ -50,23 +50,29 @@ def has_state(scene: Scene) -> str:
     if found is not None and WRONG_NAME in found.value:
         count = len(scene.values or {})
         return (
-            f"1 of {count} objects differs from what was saved: app-config contains {WRONG_NAME.decode()}. The failed hash check "
-            "was the warning."
+            f"1 of {count} objects differs from the original: app-config contains {WRONG_NAME.decode()}. The failed "
+            "hash check indicated that the file was corrupt."
         )
     if is_old and value_in(scene.path(MONDAY), _CONFIG) is not None:
-        return "this is Monday's state: complete, but without Tuesday's orders. A newer file is complete too"
+        return "this is Monday's backup, which is complete but does not include Tuesday's orders. A newer complete backup exists"
     return why_not_state_of(scene, scene.truth["values"], WHOLE)
 
 
 def files_kept(scene: Scene) -> str:
     """All four files are unchanged."""
     changed = [name for name in FILES if digest(scene, name) != scene.truth["files"][name]]
-    return f"{changed[0]} has changed: the insurance company needs it. `lab reset` brings it back" if changed else ""
+    return (
+        f"{changed[0]} has been modified, but the insurance company needs the original. Run `lab reset` to recreate it"
+        if changed
+        else ""
+    )
 
 
 FACTS = (
-    Fact("etcd runs on var/lib/etcd", why_not_running),
-    Fact("the cluster has the state of the newest complete backup", has_state),
-    Fact("the API server is ready", lambda scene: "" if scene.api_server_status() == 200 else "it does not answer yet"),
+    Fact("etcd is using var/lib/etcd", why_not_running),
+    Fact("the cluster's data matches the newest complete backup", has_state),
+    Fact(
+        "the API server is ready", lambda scene: "" if scene.api_server_status() == 200 else "it is not responding yet"
+    ),
     Fact("all four files are unchanged", files_kept, is_kept=True, still_safe="the files are unchanged"),
 )

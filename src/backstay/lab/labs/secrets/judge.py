@@ -22,7 +22,10 @@ def answer(scene: Scene, word: str) -> str:
     if word.encode() == PASSWORDS[0]:
         return ""
     if word == base64.b64encode(PASSWORDS[0]).decode():
-        return "This is the base64 that YAML shows. etcd stores the plain password:  ctl get /registry/secrets/default/db-password"
+        return (
+            "That is the base64 encoding shown in YAML. etcd stores the password in plain text:  ctl get "
+            "/registry/secrets/default/db-password"
+        )
     return "Look at the value in etcd:  ctl get /registry/secrets/default/db-password"
 
 
@@ -36,18 +39,27 @@ def why_not_sealed(scene: Scene) -> str:
     configuration = _configuration(scene)
     plain = [item.key.decode() for item in items if not item.value.startswith(ENCRYPTED_MAGIC)]
     if len(items) < len(KEYS):
-        raise Unsolvable(f"{len(KEYS) - len(items)} of {len(KEYS)} Secrets are gone")
+        raise Unsolvable(f"{len(KEYS) - len(items)} of {len(KEYS)} Secrets have been deleted")
     if configuration is None:
-        return f"{len(plain)} of {len(items)} are plain, and the API server has no {_FLAG[:-1]}: the API server encrypts, not etcd"
+        return (
+            f"{len(plain)} of {len(items)} Secrets are unencrypted, and the API server is running without "
+            f"{_FLAG[:-1]}. Encryption is performed by the API server, not by etcd"
+        )
     try:
         decryption = read_configuration(configuration.read_text("utf-8"), configuration.name)
     except (BackstayError, OSError) as problem:
         return f"the API server's encryption configuration cannot be used: {problem}"
     first = next(iter(decryption.providers("secrets")), None)
     if first is None or not first.prefix:
-        return "`identity` is the first provider for secrets, so new ones are still plain: the first provider writes"
+        return (
+            "`identity` is the first provider for secrets, so new Secrets are still unencrypted; the first provider "
+            "is used for writes"
+        )
     if plain:
-        return f"{len(plain)} of {len(items)} are plain: a new configuration does not change stored objects; write them again"
+        return (
+            f"{len(plain)} of {len(items)} Secrets are unencrypted: a new configuration does not change stored "
+            "objects, so you must rewrite them"
+        )
     for item in items:
         opened = decryption.open(item.key, "secrets", item.value)
         if not isinstance(opened, bytes):
@@ -69,7 +81,7 @@ def why_past_remains(scene: Scene) -> str:
             except BackstayError:
                 continue  # compacted
             if found is not None and not found.value.startswith(ENCRYPTED_MAGIC):
-                return f"{key} is still readable at revision {revision}: compact"
+                return f"{key} is still readable at revision {revision}; compact the history"
     return ""
 
 
@@ -80,7 +92,10 @@ def file_tells_nothing(scene: Scene) -> str:
         return "remove the older revisions first"
     content = (directory / "member/snap/db").read_bytes()
     if any(_has(content, password) for password in PASSWORDS):
-        return "`strings` still finds a password in member/snap/db: compacted pages stay until the file is rewritten"
+        return (
+            "`strings` still finds a password in member/snap/db, because pages freed by compaction remain until the "
+            "file is rewritten"
+        )
     return ""
 
 
@@ -88,7 +103,7 @@ def key_is_elsewhere(scene: Scene) -> str:
     """The key is not beside the backups."""
     path = _configuration(scene)
     if path is not None and path.is_relative_to(scene.path("backup")):
-        return "the key is beside the backups: a thief gets both"
+        return "the encryption key is stored with the backups, so an attacker would obtain both"
     return ""
 
 
@@ -104,13 +119,13 @@ def _has(content: bytes, password: bytes) -> bool:
 
 
 FACTS = (
-    Fact("every Secret in etcd is encrypted, and the API server's key decrypts it", why_not_sealed),
-    Fact("no older revision has a plain Secret", why_past_remains),
-    Fact("no page of etcd's file contains a password", file_tells_nothing),
+    Fact("every Secret in etcd is encrypted and can be decrypted with the API server's key", why_not_sealed),
+    Fact("no older revision contains an unencrypted Secret", why_past_remains),
+    Fact("etcd's database file does not contain any passwords", file_tells_nothing),
     Fact(
         "the API server is ready",
-        lambda scene: "" if scene.api_server_status() == 200 else "it does not answer yet",
+        lambda scene: "" if scene.api_server_status() == 200 else "it is not responding yet",
         is_kept=True,
     ),
-    Fact("the key is not beside the backups", key_is_elsewhere, is_kept=True),
+    Fact("the encryption key is not stored with the backups", key_is_elsewhere, is_kept=True),
 )
