@@ -125,7 +125,7 @@ def points(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
     results.say(
         "\nWhen you delete a backup, its data files stay as long as later backups need them."
         f" If you keep only one backup in {MERGED}, you can [merge {MERGED} data files into one]"
-        "(guide/retention.md#save-space)."
+        "(guide/retention.md#reduce-storage-usage)."
         f" The current keys and values then take {merged[-1] * whole / MERGED:.2f} MB for each quarter of an hour,"
         f" instead of {state * whole:.2f} MB.\n"
     )
