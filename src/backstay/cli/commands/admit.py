@@ -38,8 +38,8 @@ from backstay.resolve.kits import KitFile
 )
 @switch_option(
     "--maintainer",
-    help="Create a maintenance key, which is used to delete backups (`retention`, `run --identity`). `backup` does "
-    "not use this key.",
+    help="Create a maintenance key, which allows `retention` and `run --identity` to delete backups. This key is not "
+    "used to take backups.",
 )
 @copies_argument()
 def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, maintainer: bool) -> int:
@@ -47,12 +47,12 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
     command reads the recovery kit (--root-key) but does not save any secrets from it. The exit status is 3 if a repository was
     skipped.
 
-    Each host signs its backups with a separate key, so you can revoke one host (`backstay revoke`) without affecting the others. On
-    a revoked host, this command creates a new key. If `backstay maintainers` has restricted which hosts may delete backups, this
-    command grants that permission only with --maintainer.
+    Each host signs its backups with a separate key, so you can revoke one host (`backstay revoke`) without affecting the
+    others. On a revoked host, this command creates a new key. If you have used `backstay maintainers` to restrict which hosts
+    may delete backups, add --maintainer to give this host that permission.
 
-    The last backup of a decommissioned host does not expire automatically. This command compares that backup with the later ones
-    and allows it to expire if they continue its history. The comparison also runs on a host that is already admitted.
+    The last backup of a decommissioned host is kept until it has been compared with later backups to check for data loss. This
+    command performs that comparison, even if this host is already trusted, and allows the backup to expire if no data was lost.
     """
     copies = call.all_copies()
     label = require_label(writer) if writer else _label_in_all(call, copies, is_maintainer=maintainer)
@@ -69,7 +69,7 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
         admitted = known or _admit(call, place, state, kit, label, may_number=not writer, is_maintainer=maintainer)
         released = () if call.dry_run or maintainer else _inherit(call, copies, place.name, kit)
         if known is not None:
-            text = f"This host is already admitted as {known.label}" + ("" if released else "; no changes were made")
+            text = f"This host is already trusted as {known.label}" + ("" if released else "; no changes were made")
             return Outcome(
                 {"label": known.label, "key": known.key, "released": [*released], "changed": bool(released)}, text
             )
@@ -128,5 +128,7 @@ def _inherit(call: RepositoryCall, copies: AllCopies, name: str, kit: KitFile) -
     access = copies.access_to(name)
     released = inherit_backups(location, access, kit, call.clock, call.reporting, call.reporting.watch())
     for backup in released:
-        call.reporting.note(f"{backup} can now expire, because a later backup continues its history")
+        call.reporting.note(
+            f"{backup} can now expire, because a comparison with a later backup showed that no data was lost"
+        )
     return released

@@ -85,7 +85,7 @@ def command(
     cluster that has `archive` set in backstay.toml. `backstay run` also archives these clusters, unless it is started with --once
     or --identity.
 
-    If you can afford to lose the changes since the last backup, `backstay run` without a change archive is sufficient.
+    If you can afford to lose the changes made since the last backup, you do not need this command; use `backstay run` instead.
     """
     stopped = threading.Event()
     if not call.location:
@@ -145,9 +145,9 @@ def _keep_configured(
         raise errors.Usage(
             f"the change archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
-            next_step=f'in {file}, add `archive = "7d"` to the section for the cluster\'s tier. If the cluster uses a '
-            'built-in tier, which has no section, add a `[tiers.mine]` section containing `like = "BUILT-IN-TIER"` '
-            'and `archive = "7d"`, and then set `tier = "mine"` in the cluster\'s section',
+            next_step=f'in {file}, add `archive = "7d"` to the section for the cluster\'s backup policy (tier). '
+            "Built-in tiers do not have a section. To extend one, add a `[tiers.mine]` section containing `like = "
+            '"BUILT-IN-TIER"` and `archive = "7d"`, and then set `tier = "mine"` in the cluster\'s section',
         )
     names = [configured.name for configured in archived]
     if call.dry_run:

@@ -165,8 +165,8 @@ def command(
     an operator can restore etcd's data without gaining access to the cluster's private keys.
 
     If the cluster and REPO are defined in backstay.toml, the command uses the settings from that file, including `companions`.
-    Without REPO, it is equivalent to `backstay run --now` without the restore test, and tags are not encrypted. To back up a
-    different source or different control-plane files, you must specify REPO.
+    If you omit REPO, the command works like `backstay run --now` but skips the restore test. In that case, tags are stored
+    unencrypted. To back up a different source or different control-plane files, you must specify REPO.
 
     For scheduled backups, use `backstay run`; to save a plain file, use `backstay snapshot save`.
     """

@@ -51,10 +51,10 @@ from backstay.text.values import size_text
 def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
     """Copy REPO to TARGET, which must be an empty location or an earlier copy of the same repository.
 
-    Only missing files are copied, and each file is verified in transit. Backups stay encrypted, so no private key is required. An
-    interrupted copy resumes where it stopped. Holds and locks are also copied. Delete old backups in REPO rather than in TARGET;
-    after the next copy, `backstay retention sweep TARGET --only-declared` deletes the same backups from TARGET. If REPO is lost,
-    change its location in backstay.toml to TARGET to continue backing up there.
+    Only missing files are copied, and each file is verified in transit. Backups stay encrypted, so no private key is required.
+    An interrupted copy resumes where it stopped. Deletion protection (holds and storage locks) is also copied. Delete old
+    backups in REPO rather than in TARGET; after the next copy, `backstay retention sweep TARGET --only-declared` deletes the
+    same backups from TARGET. If REPO is lost, change its location in backstay.toml to TARGET to continue backing up there.
 
     A repository defined in backstay.toml uses its saved credentials, and the other location uses the credentials from your shell.
     You can also append _FOR_SOURCE or _FOR_TARGET to the name of an environment variable, as in AWS_ACCESS_KEY_ID_FOR_TARGET.
@@ -155,13 +155,13 @@ def _switch(call: RepositoryCall, move: Move, job: Switch, source: Repository, a
             )
     if report.note_failure:
         call.reporting.warn(
-            "could not store a forwarding note at the old location, so a recovery from there would not report the "
-            f"move: {report.note_failure}"
+            "could not record the new location in the old repository, so a recovery from the old location will not "
+            f"warn that the repository has moved: {report.note_failure}"
         )
     if report.kept_slots:
         call.reporting.warn(
-            "a removed key can still decrypt earlier backups at the new location, because the storage backend did "
-            "not delete its key files"
+            "a key that was removed from the recipients can still decrypt earlier backups at the new location, "
+            "because the storage backend did not delete its key files"
         )
     if report.damage:
         verify = suggest(OWN, "backstay verify {} --all", move.name)

@@ -42,13 +42,14 @@ def command(
     """Defragment the etcd database to reclaim unused disk space, one member at a time.
 
     All members must be healthy, because a member does not respond to requests while its database is being rewritten (about one
-    second per 100 MB). Followers are defragmented first and the leader last, each after the previous member is accepting requests
-    again. The leader first transfers leadership, unless the cluster is so busy that the transfer would drop writes. Finally, the
-    NOSPACE alarm is cleared. A lock in etcd prevents concurrent runs, except while the NOSPACE alarm is active. To defragment on a
-    schedule, set `defragment` in backstay.toml.
+    second per 100 MB). Followers are defragmented first and the leader last, each after the previous member is accepting
+    requests again. Before the leader is defragmented, it transfers leadership to another member. The transfer is skipped on a
+    cluster that is so busy that it would drop writes. Finally, the NOSPACE alarm is cleared. A lock in etcd prevents concurrent
+    runs, except while the NOSPACE alarm is active. To defragment on a schedule, set `defragment` in backstay.toml.
 
     If backstay.toml enables the change archive for this cluster, --compact archives the latest changes first. If they cannot be
-    saved to any repository, the command aborts, unless etcd is running out of space.
+    saved to any repository, the command aborts so that they are not lost. However, if etcd is running out of space, it compacts
+    anyway.
 
     If DIR is given, the command defragments the database of a stopped member instead.
     """

@@ -78,8 +78,8 @@ NAMES = {check.name: check for check in ALL}
 @click.option(
     "--data-dir",
     type=click.Path(path_type=Path),
-    help="Check only this data directory. With --hosts, or on a host with several etcd instances, check the instance "
-    "that uses it.",
+    help="Check only this data directory. With --hosts, or on a host that runs several etcd instances, this option "
+    "selects the instance to check.",
 )
 @click.option("--snapshot", type=click.Path(), help="Check only this snapshot file.")
 @click.option(
@@ -105,7 +105,9 @@ NAMES = {check.name: check for check in ALL}
 )
 @click.option("--fix", is_flag=True, help="Repair the root cause after you confirm the plan.")
 @click.option(
-    "--cause", default="", help="With --fix, the cause to repair, as reported by an earlier `doctor -o json`."
+    "--cause",
+    default="",
+    help="With --fix, repair only this root cause. Use the `cause` value from an earlier `doctor -o json`.",
 )
 @click.option("--undo", is_flag=True, help="Undo the last repair.")
 @unpacking_options
@@ -206,7 +208,7 @@ def command(
     if warning:
         click.echo(f"Warning: {printable(warning)}", err=True)
     if plan is not None and not call.dry_run:
-        call.confirm("Apply this plan now?")
+        call.confirm("Proceed?")
         with outliving_the_terminal(), call.progress() as progress:
             outcome = plan.carry_out(job.executor(facts, progress))
             facts, diagnosis = job.examine(progress)

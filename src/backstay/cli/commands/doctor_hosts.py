@@ -111,7 +111,7 @@ def confirm_and_repair(
         click.echo("\n".join(map(printable, lines)), err=True)
     if not planned or call.dry_run:
         return planned
-    call.confirm("Apply this plan now?")
+    call.confirm("Proceed?")
     with outliving_the_terminal():
         return repair_hosts(hosts, planned, request)
 

@@ -73,13 +73,14 @@ _STORED = "the result was signed by this host and stored in the repository"
     type=MEMBERS,
     default=1,
     show_default=True,
-    help="The number of etcd members to start; multiple members form a cluster.",
+    help="The number of etcd members to start for the restore test. Multiple members are started as a cluster.",
 )
 @click.option(
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd binary to start. Default: the one used by this host's etcd unit, image or process, or found on the PATH.",
+    help="The etcd binary to start. By default, backstay finds it from this host's etcd systemd unit, container "
+    "image or process, or on the PATH.",
 )
 @click.option(
     "--scratch",

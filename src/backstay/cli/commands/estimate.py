@@ -148,9 +148,9 @@ def _text(measured: Measured, schedules: list[Schedule], price: float) -> str:
             ("Changes", f"{measured.revisions} revisions: {interval.updated} keys changed, {interval.created} created, "
                                 f"{interval.deleted} deleted"),
             ("Base", size_text(interval.base)),
-            ("Each backup", f"{size_text(interval.each)}: state S {size_text(interval.state)}, "
-                           f"history H {size_text(interval.history)}, other entries X {size_text(interval.entries)}, "
-                           f"manifest {size_text(interval.manifest)}"),
+            ("Each backup", f"{size_text(interval.each)}: changed keys (S) {size_text(interval.state)}, revision history (H) "
+                f"{size_text(interval.history)}, other entries (X) {size_text(interval.entries)}, manifest "
+                f"{size_text(interval.manifest)}"),
             ("Full snapshot", size_text(measured.second_size)),
             ("Full snapshots", f"{size_text(asked.estimate.points * measured.second_size)} for the same number of backups"),
         ]
@@ -172,8 +172,8 @@ def _text(measured: Measured, schedules: list[Schedule], price: float) -> str:
     aligns = (Align.LEFT, *(Align.RIGHT,) * (len(header) - 1))
     formula = (
         f"BYTES = B * base + (BACKUPS - B) * S + BACKUPS * (H + X + manifest), where B = BACKUPS / {on_base} is the "
-        f"number of full (base) backups\nTHINNED assumes that only one backup per day is kept after {ALL_KEPT.days} "
-        "days. A single S then replaces all S for that day, and a key that changed several times is counted once.\n"
+        f"number of full (base) backups\nTHINNED is the size if only one backup per day is kept after {ALL_KEPT.days} "
+        "days. Each day's changed keys (S) are then merged, so a key that changed several times is counted once.\n"
         f"USD/MONTH is the cost of BYTES at {price:g} per 10^9 bytes, excluding request and transfer fees."
     )
     return f"{made}\n\n{columns(header, rows, aligns=aligns)}\n\n{formula}"

@@ -206,8 +206,8 @@ def _read_holds(
     "--at",
     default="",
     metavar="TIME",
-    help="If HOLD is omitted and there are several data losses, acknowledge the one that followed the backup "
-    "taken at this time.",
+    help="If several data losses have been reported, select the one to acknowledge by the time of the backup that "
+    "preceded it. Cannot be used with HOLD.",
 )
 @copies_argument(most_following=1, default="")
 @click.argument("hold", required=False, metavar="[HOLD]")
@@ -217,10 +217,10 @@ def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str,
     Without HOLD, the command acknowledges the data loss, which allows the last backup before the loss to expire in all of the
     cluster's repositories. Holds that were added manually are kept. The exit status is 3 if a repository could not be updated.
 
-    HOLD is an ID from `backstay hold list`. Without REPO, the hold is removed from every repository, and you can also specify it by
-    the ID or tag of its backup. HOLD can also be the ID of a backup that is being kept because no later backup has been compared
-    with it; `backstay list` points these out. Even after the backup has expired, `retention sweep` keeps it for one more day by
-    default.
+    HOLD is an ID from `backstay hold list`. Without REPO, the hold is removed from every repository, and you can also specify
+    it by the ID or tag of its backup. Some backups are kept because they have not yet been compared with a later backup to
+    check for data loss; `backstay list` reports them. To let such a backup expire, pass its ID as HOLD. By default, `retention
+    sweep` deletes a backup one day after it expires.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.Usage(f"--reason must be 1 to {LONGEST_REASON} characters long")
@@ -259,7 +259,8 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
             "changed": not call.dry_run,
         },
         lambda: wrapped_lines(
-            f"{word}: {sentence}.\nThis data loss no longer protects a backup from deletion in {' and '.join(done)}."
+            f"{word}: {sentence}.\nThe last backup before this data loss is no longer kept because of it in "
+            f"{' and '.join(done)}."
         ),
     )
     for name, failure in failures.items():
@@ -370,7 +371,8 @@ def _why_not_released(place: Place, copy: BackupCopy, now: datetime) -> errors.B
     holds = [hold for hold in place.holds() if hold.is_active(now) and copy.id in hold.points]
     kept = [one.id for one in place.copies() if one.cluster == copy.cluster and one.state is State.KEPT]
     next_step = advice(
-        "run `backstay hold list {}` to see the holds, or `backstay list {}` to see which backups need to be released",
+        "run `backstay hold list {}` to see the holds, or `backstay list {}` to see which backups are being kept "
+        "until you release them",
         place.name,
         place.name,
     )

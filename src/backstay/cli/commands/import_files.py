@@ -60,8 +60,8 @@ _MOST_NAMED = 5
     "--zone",
     default="",
     metavar="ZONE",
-    help="The time zone of the dates in file names, unless a name includes one. Default: UTC; required if the files' "
-    "modification times show that the names use local time.",
+    help="The time zone of timestamps in file names that do not specify one. Default: UTC. This option is required "
+    "if the files' modification times indicate that the names use local time.",
 )
 @click.option(
     "--date-order",

@@ -40,7 +40,8 @@ set_up_kit_option = click.option(
     "--root-key",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The recovery kit of the other repositories in backstay.toml, so that the new repository can share it.",
+    help="An existing recovery kit to reuse for the new repository. Specify the kit that the other repositories in "
+    "backstay.toml use.",
 )
 single_writer_option = switch_option(
     "--single-writer",

@@ -75,8 +75,9 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     """List backups, oldest first, with the repositories that contain them and the storage used by each repository. Other commands
     accept an ID from this list as BACKUP.
 
-    If REPO is given, only the backups in that repository are listed. Otherwise, JSON and YAML output, --archive and the exit status
-    cover only the first repository. REPO can also be a directory of snapshot files, in which case each file is read and verified.
+    If REPO is given, only the backups in that repository are listed. Without REPO, the table covers all repositories, but JSON
+    and YAML output, --archive and the exit status cover only the first one. REPO can also be a directory of snapshot files, in
+    which case each file is read and verified.
 
     Some columns are omitted on narrow terminals. Piped output includes all columns and exact timestamps.
 

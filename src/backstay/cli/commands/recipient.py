@@ -175,8 +175,8 @@ def _add(
         raise errors.Usage(
             "--only-new cannot be used for a key that was previously removed from this repository",
             where=opened.store.location,
-            why="older backups would be reported as corrupt, because they refer to this recipient's key files, which "
-            "no longer exist",
+            why="older backups would be reported as corrupt, because they still refer to key files that were deleted "
+            "when this recipient was removed",
             next_step="add a new key instead, or omit --only-new",
         )
     plan = plan_rewrap(opened, () if only_new else (recipient,), remove_stale=False)
@@ -205,7 +205,7 @@ def _add(
         )
     return Outcome(
         {**_recipient_plain(recipient), "epochs": count, "failed": failed, "changed": not call.dry_run},
-        f"{word} {label} ({recipient.id}); daily keys of existing backups shared with it: {count}{lost}",
+        f"{word} {label} ({recipient.id}); access to existing backups covers {count} of their daily encryption keys{lost}",
         ExitStatus.WARNINGS if failed else ExitStatus.OK,
     )
 
@@ -297,7 +297,7 @@ def _remove(call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequen
         removed = done.removed
         kept = len(done.kept)
     word = "Would remove" if call.dry_run else "Removed"
-    stay = f", {kept} kept because they are locked or no other recipient has the key" if kept else ""
+    stay = f", {kept} kept because they are locked or hold the only copy of an encryption key" if kept else ""
     return Outcome(
         {**_recipient_plain(gone[0]), "slots_removed": removed, "slots_kept": kept, "changed": not call.dry_run},
         f"{word} {gone[0].label} ({gone[0].id}); {removed} key files deleted{stay}",
@@ -320,10 +320,10 @@ def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
     them and removed recipients cannot. This includes recipients added with --only-new; --dry-run lists every recipient that would
     gain access.
 
-    Each day's backups are encrypted with a daily key, and each recipient has a small key file that contains an encrypted copy of
-    it. The command only adds and deletes these key files. A removed recipient's key file is kept if no other recipient has that key
-    or if the file is locked in the storage backend. A removed recipient can still decrypt any backups that it copied earlier. The
-    exit status is 3 if some changes could not be made.
+    Each day's backups are encrypted with a daily key, and each recipient has a small key file that contains an encrypted copy
+    of it. The command only adds and deletes these key files. A removed recipient's key file is kept if it holds the only copy
+    of a daily key or is locked in the storage backend. A removed recipient can still decrypt any backups that it copied
+    earlier. The exit status is 3 if some changes could not be made.
     """
 
     def work(place: RepositoryPlace) -> Outcome:
@@ -372,7 +372,8 @@ def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
         rows.append(
             (
                 "Kept",
-                f"{len(done.kept)} key files of removed recipients, because they are locked or no other recipient has the key",
+                f"{len(done.kept)} key files of removed recipients, because they are locked or hold the only copy of "
+                "an encryption key",
             )
         )
     rows += [("Failed", f"{slot.name}: {why}") for slot, why in done.failures]
@@ -397,8 +398,9 @@ def rotate(call: RepositoryCall, *, root_key: tuple[Path, ...], writer_key: bool
     """Force every host to use a new encryption key for its next backup in every repository, or only in REPO. Hosts normally rotate
     their keys once a day. Rotation does not revoke anyone's access; for that, use `recipient replace` or `recipient remove`.
 
-    Each host stores the current daily key in its state directory. If that directory may have been compromised, run this command on
-    the host with --writer-key, so that the stolen key cannot decrypt later backups. Existing backups are not changed.
+    Each host stores its current encryption key in backstay's state directory. If that directory may have been compromised, run
+    this command on the host with --writer-key, so that the stolen key cannot decrypt later backups. Existing backups are not
+    changed.
     """
 
     def work(place: RepositoryPlace, kit: KitFile) -> Outcome:

@@ -46,8 +46,8 @@ _STAYS_WITH_PERSON = (
     "--keys",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help=f"The directory for the new keys. Default: {NEW_KEYS} next to backstay.toml, or in the state directory if "
-    "that file is in a Git working tree.",
+    help=f"The directory for the new keys. By default, {NEW_KEYS} is created next to backstay.toml. If that location "
+    "is in a Git working tree, it is created in backstay's state directory instead.",
 )
 @copies_argument(most_following=None)
 @click.argument("names", nargs=-1, metavar="[KEY]...")
@@ -182,15 +182,15 @@ def _remains(plan: ReplacementPlan, results: Mapping[str, Replaced], call: Repos
     for name, result in results.items():
         if result.unopened:
             yield (
-                f"in {name}, the new keys cannot decrypt {counted(len(result.unopened), 'daily key')}, so the old "
-                "keys retain access to the affected backups. Keep the old keys, and run this command again with an "
-                "--identity that can decrypt all backups"
+                f"some backups in {name} are still accessible with the old keys, because the new keys cannot decrypt "
+                f"{counted(len(result.unopened), 'daily encryption key')}. Keep the old keys, and run this command "
+                "again with an --identity that can decrypt all backups"
             )
         if result.locked:
             yield (
-                f"in {name}, the old keys can still decrypt earlier backups, because the storage backend refused to "
-                f"delete their key files for {counted(len(result.locked), 'daily key')}. Run this command again after "
-                "the locks expire, or with credentials that allow deletion"
+                f"the old keys can still decrypt earlier backups in {name}, because the storage backend refused to "
+                f"delete their key files ({counted(len(result.locked), 'daily key')} affected). Run this command "
+                "again after the locks expire, or with credentials that allow deletion"
             )
     for setting in settings_with(plan.old, call.access.find_configuration()):
         yield (

@@ -54,8 +54,8 @@ from backstay.text.escapes import escaped
 )
 @switch_option(
     "--versions-checked",
-    help="Confirm that you have checked the bucket's older object versions manually. Missing files are then recorded "
-    "as lost even though backstay cannot list those versions.",
+    help="Confirm that you have manually searched the bucket for older versions of the missing files. If backstay "
+    "cannot list object versions, it requires this confirmation before it records files as lost.",
 )
 @switch_option(
     "--upgrade-format",
@@ -78,7 +78,7 @@ def command(
     root_key: Path | None,
     connection: ConnectionSettings,
 ) -> int:
-    """Repair REPO: read every file, replace corrupt files from other copies, record unrecoverable data as lost, and take a full
+    """Repair REPO: read every file, replace corrupt files with intact ones, record unrecoverable data as lost, and take a full
     backup.
 
     Run this command on a host that takes backups. Replacement files are taken from that host, from older object versions in an S3

@@ -28,7 +28,7 @@ def switch_format(call: RepositoryCall, root_key: Path | None) -> None:
                     "the plan without it",
                 )
             call.confirm(
-                f"{_plan_text(plan)}\n\nHave all of these hosts been upgraded, so that the format can be changed?"
+                f"{_plan_text(plan)}\n\nChange the format? Confirm only if all of these hosts have been upgraded."
             )
             upgrade_format(opened, root, call.access)
     call.show(_as_data(plan, is_change=is_change), lambda: _as_text(plan, call))

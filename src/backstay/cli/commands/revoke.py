@@ -39,8 +39,8 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
     "since",
     multiple=True,
     metavar="BACKUP",
-    help="The ID of the first backup that should no longer be trusted. IDs have the form SERIES-NUMBER; if the host "
-    "wrote several series, repeat the option for each.",
+    help="The ID of the first backup that should no longer be trusted. Backup IDs have the form SERIES-NUMBER. If "
+    "the host's backups have several SERIES prefixes, repeat the option for each prefix.",
 )
 @copies_argument(most_following=1)
 @click.argument("writer")
@@ -155,7 +155,7 @@ def _revoked_text(plan: Revocation, loss: ArchiveLoss, dry_run: bool) -> str:
         parts += ["All or part of these periods will be lost from the change archive:", spans_table(loss.spans)]
     if not loss.is_known:
         parts.append(
-            f"All changes archived by {plan.writer.label} will be lost, unless a trusted backup includes them. To see "
-            "the affected periods, use --dry-run with --identity FILE."
+            f"Changes that {plan.writer.label} archived will be restorable only if they are also in a trusted backup. "
+            "To see the affected periods, use --dry-run with --identity FILE."
         )
     return "\n\n".join(parts)

@@ -50,8 +50,9 @@ def command(call: Call, *, length: str, reason: str, end: bool, cluster: str, ac
     RPO, and active alerts remain active. If a problem persists when the silence ends, an alert is sent then. A new silence replaces
     the previous one.
 
-    The silence is stored as a signed note in the repositories, so this host must be admitted to them. The exit status is 3 if the
-    note could not be stored in a repository. External heartbeat checks, such as Healthchecks, must be paused separately.
+    The silence is stored as a signed note in the repositories, so they must trust this host (see `backstay admit`). The exit
+    status is 3 if the note could not be stored in a repository. External heartbeat checks, such as Healthchecks, must be paused
+    separately.
     """
     duration = _duration(length, reason, end=end)
     file = access.configuration_file()

@@ -97,7 +97,8 @@ class Subset(click.ParamType[str]):
     "--subset",
     type=Subset(),
     metavar="N/T",
-    help="With --all, split the backups into T equal parts and verify only part N, for example 2/7.",
+    help="With --all, split the backups into T equal parts and verify only part N. For example, 2/7 verifies the "
+    "second of seven parts.",
 )
 @switch_option(
     "--record",
@@ -148,7 +149,8 @@ def verify_backups(
     REPO can also be a snapshot file or a directory of snapshots. In that case every file is verified; the exit status is 4 if a
     file is corrupt, and 3 if a file is incomplete, unreadable or from a different cluster.
 
-    A data directory is verified as by `backstay snapshot verify`. For a quick check without a key, use `backstay check`.
+    For a data directory, the command runs the same checks as `backstay snapshot verify`. For a quick check without a key, use
+    `backstay check`.
     """
     wanted = Level.REBUILT if level == DRILLED else Level[level.upper()]
     if _is_local_source(call.location):

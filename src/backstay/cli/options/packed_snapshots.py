@@ -32,8 +32,8 @@ SOURCE = "Source"
 def adopt_log_parameter() -> Option:
     """The option --adopt-log."""
     help_text = (
-        "For a data directory, also apply WAL entries that are not marked as committed. `recover` does this if the "
-        "WAL is intact."
+        "When reading a data directory, also apply WAL entries that are not marked as committed, as `recover` does "
+        "when the WAL is intact."
     )
     return SwitchOption(["--adopt-log"], default=False, section=SOURCE, help=help_text)
 

@@ -32,7 +32,7 @@ def source_options(function: CommandBody) -> CommandBody:
         source_wal_dir_parameter(),
         Option(["--at"], default="", metavar="BACKUP", section=BACKUP,
                help="The restore point in a repository or directory: latest (the latest backup), a tag, an ID, a "
-               "revision, a time, or before-delete:KEY. Default: the most recent saved state."),
+               "revision, a time, or before-delete:KEY. Default: the most recent data, including archived changes."),
         Option(["--cluster"], default="", metavar="NAME", section=BACKUP, help="Use only backups of this cluster."),
         Option(["--cache"], default="", metavar="DIR|none", section=BACKUP,
                help="The directory in which encrypted objects from remote repositories are cached. Default: "

@@ -41,7 +41,8 @@ from backstay.snapshot.opened.downloads import shown
     "source",
     type=click.Path(readable=False),
     metavar="DIR|FILE",
-    help="A snapshot to restore, or a stopped member's data directory. A directory is modified in place by the first member.",
+    help="The data to start from: a snapshot file or a stopped member's data directory. The first member uses a data "
+    "directory directly and modifies it.",
 )
 @switch_option(
     "--tls",

@@ -54,8 +54,8 @@ _BY_HAND = "add the repository to the file manually and create it with `backstay
     "--keys",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="The directory for the new recovery kit. Default: the directory containing backstay.toml, or the state "
-    "directory if that file is in a Git working tree.",
+    help="The directory for the new recovery kit. By default, the kit is saved next to backstay.toml. If that "
+    "location is in a Git working tree, backstay's state directory is used instead.",
 )
 @set_up_kit_option
 @single_writer_option
@@ -64,11 +64,11 @@ def command(
 ) -> None:
     """Create an additional repository and add it to backstay.toml, so that future backups are also stored there.
 
-    The new repository uses the same keys as the cluster's first repository, such as operator.key and the recovery kit. These keys
-    do not have to be on this host, unless the kit has been replaced. The command rewrites the recovery kit to include the new
-    location, or writes an additional kit if the existing one is not available. Run the command on a host that takes backups. The
-    storage credentials, which can differ from those of the other repositories, are saved in /etc/backstay/backstay-CLUSTER.env for
-    the systemd timer.
+    The new repository uses the same keys as the cluster's first repository, such as operator.key and the recovery kit. You need
+    these keys on this host only if the recovery kit has been replaced. The command rewrites the recovery kit to include the new
+    location, or writes an additional kit if the existing one is not available. Run the command on a host that takes backups.
+    The storage credentials, which can differ from those of the other repositories, are saved in
+    /etc/backstay/backstay-CLUSTER.env for the systemd timer.
     """
     given_file = chosen_file(config)
     file = given_file.resolve()
@@ -86,8 +86,8 @@ def command(
     existing = setup_keys(chosen.repositories, of_others, call.reporting, root_key, searched)
     if existing is None:
         raise errors.KeyUnavailable(
-            "there are no keys to reuse, because this user does not write to any reachable, encrypted repository of "
-            f"`{chosen.name}`",
+            f"cannot reuse the existing keys, because no encrypted repository of `{chosen.name}` that this user "
+            "writes to is reachable",
             next_step=advice(
                 "run the command with sudo on a host that takes backups. Alternatively, {}", advice(_BY_HAND)
             ),

@@ -48,9 +48,9 @@ def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
     """Validate FILE, or the default configuration file, and list every error with its line number, the expected value and a
     suggested fix.
 
-    If a repository's `identity` key file is on this host, the command checks that it matches the repository; it makes no other
-    connections. It warns if a Kubernetes cluster's backups would omit the control-plane files or the changes between backups. The
-    exit status is 2 if there are errors, and 3 if --test-alert could not send its message.
+    If a repository's `identity` key file is on this host, the command checks that it matches the repository; this is the only
+    check that connects to a repository. It warns if a Kubernetes cluster's backups would omit the control-plane files or the
+    changes between backups. The exit status is 2 if there are errors, and 3 if --test-alert could not send its message.
     """
     if file_status.is_dir(Path(file or config)) and (file or config):
         if test_alert:

@@ -27,7 +27,7 @@ from backstay.text.values import span_text
 _FILES = {Form.REPOSITORY: "backstay", Form.PLAIN: "plain"}
 _MAINTAINS = "the host that takes the backups, which also runs a daily restore test"
 _DOES_NOT_MAINTAIN = (
-    "`backstay run --identity` only; set `maintain = true` to let the host that takes the backups delete them"
+    "only a host that runs `backstay run --identity`; set `maintain = true` to let the backup host delete them"
 )
 
 
@@ -154,6 +154,6 @@ def _starts(promise: Promise) -> str:
     if interval == wanted.length:
         return f"{wanted} after the previous run started"
     return (
-        f"{span_text(interval)} after the previous run started, which leaves time to finish within the RPO of "
+        f"{span_text(interval)} after the previous run started, so that each backup can finish within the RPO of "
         f"{promise.tier.rpo}"
     )

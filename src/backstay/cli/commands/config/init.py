@@ -122,15 +122,16 @@ def _given_counts(
 @click.option(
     "--no-archive",
     is_flag=True,
-    help="Disable the change archive and keep only backups. By default, the timer also archives every change for seven days.",
+    help="Keep only backups, without a change archive for point-in-time recovery. By default, scheduled runs also "
+    "archive every change and keep it for seven days.",
 )
 @_count_options
 @click.option(
     "--keys",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="The directory for the new private keys. Default: the directory containing FILE, or the state directory if "
-    "FILE is in a Git working tree.",
+    help="The directory for the new private keys. By default, they are saved next to FILE. If that location is in a "
+    "Git working tree, backstay's state directory is used instead.",
 )
 @click.option(
     "--alert",

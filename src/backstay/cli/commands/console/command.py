@@ -50,7 +50,12 @@ _PORT = 23790
 )
 @click.option("--show-secrets", is_flag=True, help="Also show the values of Secrets.")
 @click.option("--no-browser", is_flag=True, help="Print the link without opening a browser.")
-@click.option("--page", default="", hidden=True, help="The page that the link opens; used by `demo`.")
+@click.option(
+    "--page",
+    default="",
+    hidden=True,
+    help="The console page that the printed link opens. This option is used by `backstay demo`.",
+)
 @click.argument("source", required=False, default="")
 def command(
     call: Call, *, source: str, port: int | None, show_secrets: bool, no_browser: bool, page: str, kube: KubeSettings

@@ -155,14 +155,19 @@ def _remainder_text(remainder: Remainder) -> str:
         until = "at least until a hold is removed or expires"
     match remainder.holder:
         case Holder.SHARED_FILES:
-            return f"ALL of its data remains in files that {counted(count, 'later backup needs', 'later backups need')}, {until}."
+            return (
+                f"ALL of this backup's data remains stored {until}, because "
+                f"{counted(count, 'later backup needs', 'later backups need')} the same files."
+            )
         case Holder.LATER_BACKUPS:
             subject = counted(count, "later backup contains", "later backups contain")
-            return f"{subject} any data that was still in etcd or its history, {until}."
+            return (
+                f"{subject} any of this data that was still in etcd or its revision history, and will be kept {until}."
+            )
         case Holder.EARLIER_BACKUPS:
             return (
-                f"{counted(count, 'earlier backup contains', 'earlier backups contain')} any data that already "
-                f"existed at the time, {until}."
+                f"{counted(count, 'earlier backup contains', 'earlier backups contain')} any of this data that "
+                f"already existed at the time, and will be kept {until}."
             )
         case Holder.ARCHIVE:
             return (
@@ -202,7 +207,7 @@ def refusal(copies: AllCopies, plans: Mapping[str, DeletionPlan], repository: st
             why = f"{subject} is locked in the storage backend until {moment(first.until)}"
             step = _step_after_lock(plans)
         case Protection.LAST_GOOD:
-            why = f"{subject} is the last good backup: no later backup is intact, up to date and equally complete"
+            why = f"{subject} is the last good backup, because every later backup is corrupt, outdated or less complete"
             step = advice("take a new backup first: `{}`", _backup_command(copies, repository, first.copy.cluster))
     return errors.BackupProtected(f"no backups were deleted: {why}", where=", ".join(places), next_step=step)
 

@@ -62,7 +62,7 @@ def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceO
             raise _refusal(f"{path} would not be available in the pods", f"add --{name}-secret SECRET/KEY")
     if len(deployment.places) != bool(service.backups_claim):
         raise _refusal(
-            "a directory repository requires a PVC, and a PVC can be used only with exactly one directory repository",
+            "a repository in a directory must be stored on a PVC, and the PVC can hold only one such repository",
             "specify the PVC with --backups-claim, or use only buckets",
         )
     for authority in deployment.authorities:
@@ -147,8 +147,8 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
     "--signing-key-secret",
     default="",
     metavar="NAME",
-    help="The Secret containing signing.key, which is used to sign backups; required if the state directory does not "
-    "contain that file.",
+    help="The Secret containing signing.key, the key that signs backups. Required if the key is not already in "
+    "backstay's state directory on the node.",
 )
 @click.option(
     "--identity-secret",
@@ -175,7 +175,8 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
 @click.option(
     "--cluster-dns",
     is_flag=True,
-    help="Use the cluster DNS so that Service names can be resolved. All name resolution then depends on the cluster DNS.",
+    help="Use the cluster DNS so that the pods can resolve Service names. If the cluster DNS is down, the pods then "
+    "cannot resolve any names.",
 )
 @click.option("--openshift", is_flag=True, help="Add the SecurityContextConstraints that the pods need on OpenShift.")
 @click.option(
@@ -238,7 +239,7 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
     "--storage-class",
     default="",
     metavar="NAME",
-    help="For etcd behind a Service, the StorageClass of the PVC for backstay's state.",
+    help="For etcd behind a Service, the StorageClass of the PVC that holds backstay's state directory.",
 )
 @click.option(
     "--run-as",
@@ -408,8 +409,8 @@ def _tell_changes_at_risk(options: PodOptions, deployment: Deployment, reporting
         )
     if not (options.node or deployment.service_namespace):
         reporting.warn(
-            f"with several control-plane nodes, {at_risk}, because a pod cannot read the state stored on the other "
-            "nodes; add --node NAME"
+            f"if the cluster has several control-plane nodes, {at_risk}, because a pod cannot read backstay's state "
+            "directory on another node; add --node NAME"
         )
 
 

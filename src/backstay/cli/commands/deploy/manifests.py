@@ -37,7 +37,7 @@ def manifests_heading(deployment: Deployment, options: PodOptions, alert_keys: M
         + (f"at `{options.schedule}`." if options.schedule else f"every {_minutes(deployment.timer_minutes)}.")
     ]
     if deployment.schedule:
-        lines.append(f"Backups start {deployment.schedule}, as set by the tier in the ConfigMap.")
+        lines.append(f"Backups start {deployment.schedule}, according to the backup policy (tier) in the ConfigMap.")
     if not deployment.maintains and not options.identity_secret:
         lines.append(
             "These pods do not run restore tests or delete backups. To enable both, set `maintain = true` for the "

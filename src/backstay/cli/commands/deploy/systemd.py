@@ -97,15 +97,16 @@ lazy from backstay.remote.rollout import Rollout, ThisMachine
     type=click.Path(path_type=Path),
     multiple=True,
     metavar="FILE",
-    help="A recovery kit for creating new repositories and admitting new hosts. May be repeated; the first kit is "
-    "used to create repositories. Kits stored next to backstay.toml are used to admit hosts even without this option.",
+    help="A recovery kit, used to create new repositories and to authorise new hosts to write to them. If you repeat "
+    "this option, the first kit is used to create repositories. Any kits stored next to backstay.toml are used "
+    "automatically to authorise hosts.",
 )
 @click.option(
     "--recipient",
     multiple=True,
     metavar="[LABEL=]AGE1...",
-    help="A public key to encrypt new repositories to; may be repeated. Default: the recipients of the kit's other "
-    "repositories.",
+    help="A public key to encrypt new repositories to; may be repeated. Default: the keys of the other repositories "
+    "that use the same recovery kit.",
 )
 @directory_option
 @click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
@@ -128,10 +129,10 @@ def systemd(
 ) -> ExitStatus:
     """Print a systemd service and timer that back up CLUSTER as configured in backstay.toml. With --start, install and start them.
 
-    --start either brings the host in line with backstay.toml or fails without making changes. With --root-key, it creates new
-    repositories and admits new hosts, but it never recreates a lost repository or readmits a revoked host. The command is
-    idempotent, and --dry-run shows the pending changes. The exit status is 3 if the first backup produces a warning or is not
-    stored in every repository.
+    --start either brings the host in line with backstay.toml or fails without making changes. With --root-key, it also creates
+    new repositories and authorises new hosts to write to them. It never recreates a lost repository or reauthorises a revoked
+    host. The command is idempotent, and --dry-run shows the pending changes. The exit status is 3 if the first backup produces
+    a warning or is not stored in every repository.
 
     Storage and Vault credentials are saved in /etc/backstay/backstay-CLUSTER.env, which only root can read. The first run with
     --start copies them from the current environment. To replace a credential later, set the repository-specific environment

@@ -57,8 +57,8 @@ MESSAGES: tuple[Message, ...] = (
             "not empty or could not be read",
             "data-dir ... exists",
         ),
-        "The etcd restore tool refused to restore: either the file is corrupt or is not a snapshot, or a failed "
-        "restore left its target directory behind.",
+        "The etcd restore tool rejected the operation. The file is corrupt or is not a snapshot, or the target "
+        "directory is left over from a failed restore.",
         "backstay snapshot verify FILE",
         "use a different copy of the backup, or restore into a new directory",
         "restore-refused",

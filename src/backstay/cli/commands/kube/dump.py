@@ -82,7 +82,7 @@ def command(
             warn_if_absent([objects], [choice.resource] if choice.resource else [], namespace, call.reporting)
     if problems:
         call.reporting.warn(
-            f"keys that could not be fully decoded: {problems}; see the `problem` field in the output for details",
+            f"some keys could not be fully decoded ({problems} in total); see the `problem` field in the output for details",
             count=problems,
         )
 

@@ -189,12 +189,12 @@ def _say_left_out(export: Export, reporting: Reporting, *, names_all: bool) -> N
 def _warn_of_lacks(export: Export, reporting: Reporting, *, has_target: bool) -> None:
     for warning in export.patcher.warnings():
         reporting.warn(printable(warning))
-    what = "these dependencies of the exported objects are not exported, so they must exist in the target cluster"
+    what = (
+        "the exported objects depend on the following objects, which were not exported and must already exist in the "
+        "target cluster"
+    )
     if has_target:
-        what = (
-            "also export these objects, because the exported objects depend on them and they do not exist in the "
-            "target cluster"
-        )
+        what = "the target cluster is missing dependencies of the exported objects, so export the following objects as well"
     if needed := [f"{reference} (for {needed_by})" for reference, needed_by in export.lacking.items()]:
         more = f" and {len(needed) - _NAMED} more" if len(needed) > _NAMED else ""
         reporting.warn(printable(f"{what}: {', '.join(needed[:_NAMED])}{more}"), code="export-lacks", count=len(needed))
@@ -202,8 +202,8 @@ def _warn_of_lacks(export: Export, reporting: Reporting, *, has_target: bool) ->
         (first, lacks), count = next(iter(export.partial.items())), len(export.partial)
         reporting.warn(
             printable(
-                f"objects exported without fields that this version of backstay does not recognise: {count}; the "
-                f"first is {first} ({lacks})"
+                "some fields were omitted because this version of backstay does not recognise them. Affected "
+                f"objects: {count}, including {first} ({lacks})"
             ),
             code="export-partial",
             count=count,

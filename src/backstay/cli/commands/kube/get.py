@@ -142,7 +142,8 @@ def command(
     if reading.as_stored:
         count, why = reading.as_stored, reading.why_as_stored
         call.reporting.warn(
-            f"objects that cannot be converted are shown in their stored API version ({count} in total); for example, {why}",
+            f"some objects could not be converted and are shown in their stored API version ({count} in total); for "
+            f"example, {why}",
             code="not-converted",
             count=count,
         )
@@ -151,7 +152,7 @@ def command(
     if reading.unreadable:
         count, why = reading.unreadable, reading.why_unreadable
         call.reporting.warn(
-            f"objects that could not be decoded are shown by name only ({count} in total); first error: {why}",
+            f"some objects could not be decoded, so only their names are shown ({count} in total); first error: {why}",
             count=count,
         )
         return _WARNINGS

@@ -74,8 +74,8 @@ def history(
         read = _read_one_state(call, kube, source, find_keys)
         if repository is not None:
             read = read._replace(
-                period="other backups were not read; to search the entire retention period, do not specify a backup "
-                "or a revision"
+                period="other backups were not searched; to search all retained backups, omit the backup or revision "
+                "from the command"
             )
     else:
         read = _read_repository(call, kube, source, find_keys)

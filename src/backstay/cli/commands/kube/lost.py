@@ -63,10 +63,15 @@ _MOST_NAMED = 50
     "--from",
     "first",
     metavar="SOURCE",
-    help="The source of the earlier state, such as a snapshot or a repository. Default: all repositories in backstay.toml.",
+    help="The earlier data to compare, such as a snapshot or a repository. Default: all repositories in backstay.toml.",
 )
 @click.option(
-    "--to", "last", default="live", show_default=True, metavar="SOURCE", help="The source of the later state."
+    "--to",
+    "last",
+    default="live",
+    show_default=True,
+    metavar="SOURCE",
+    help="The later data to compare, such as a snapshot or `live`.",
 )
 @click.option("--to-revision", type=click.IntRange(min=1), help="Read the --to source at this revision.")
 @click.option("--namespace", "-n", help="Include only objects in this namespace.")
@@ -88,13 +93,13 @@ def lost(
     Terminating objects are treated as deleted. Finished Jobs and objects created by controllers are included only if you
     specify their name or type.
 
-    If --from is a repository and --to is `live`, the comparison starts just before the most recent deletion, or just before
-    the most recent change to an object that you specify. If no objects were deleted, it starts before the most recent change.
-    etcd's revision history is also searched. Use --at to select a different starting point. Without --at, namespaces and CRDs
+    If --from is a repository and --to is `live`, the command selects the starting point from the repository and etcd's revision
+    history. It starts just before the most recent deletion. If you specify an object, or if no objects were deleted, it starts
+    just before the most recent change instead. Use --at to select a different starting point. Without --at, namespaces and CRDs
     that were deleted in the last seven days are also listed.
 
-    If this host cannot read etcd and you do not specify --to, the comparison ends at the latest saved state, and the exit
-    status is 3.
+    If this host cannot read etcd and you do not specify --to, the comparison ends at the most recently backed-up data, and the
+    exit status is 3.
 
     The exit status is 3 if objects were deleted, changed or recreated with different content, but not if objects were only
     created. It is 2 if neither source contains any objects that match the specified types and namespace.
@@ -221,7 +226,8 @@ def _present_source(call: Call, kube: KubeSettings, first: str) -> str:
             return _LIVE
     except errors.BackstayError as problem:
         call.reporting.warn(
-            f"etcd cannot be read, so the comparison stops at the latest saved state and omits later changes: {problem.what}",
+            "etcd cannot be read, so the comparison uses the most recently backed-up data and does not include later "
+            f"changes: {problem.what}",
             code=problem.kind.code,
         )
     kube.sources.on_omission()
@@ -308,7 +314,9 @@ def _gone_for_good(gone: Sequence[NotListed], restore: Command) -> Iterator[str]
     for why in dict.fromkeys(entry.why for entry in gone):
         alike = [entry.identity for entry in gone if entry.why == why]
         more = f" and {len(alike) - _MOST_NAMED} more (-o json lists them)" if len(alike) > _MOST_NAMED else ""
-        yield printable(f"deleted but not counted because {why}: {', '.join(map(str, alike[:_MOST_NAMED]))}{more}")
+        yield printable(
+            f"these deleted objects are not counted as lost because {why}: {', '.join(map(str, alike[:_MOST_NAMED]))}{more}"
+        )
     if gone:
         yield f"  to restore one of them, specify it by name: {_naming(restore, [gone[0].identity])}"
 

@@ -60,18 +60,19 @@ lazy from backstay.jobs.undelete.request import RestoreRequest
     "--replace",
     multiple=True,
     metavar="TYPE/NAME",
-    help="Remove this object if it blocks the restore (a new PVC, a stuck deletion or an immutable field); may be repeated.",
+    help="Remove this object if it blocks the restore, for example because it is a newly created PVC, is stuck in "
+    "Terminating or differs in an immutable field. May be repeated.",
 )
 @click.option(
     "--prune",
     is_flag=True,
-    help="Delete selected objects that are not in the backup. PVCs, volumes, namespaces and CRDs are deleted only if "
-    "specified as TYPE/NAME.",
+    help="Delete objects that match the selection but are not in the backup. To delete a PVC, volume, namespace or "
+    "CRD, you must specify it as TYPE/NAME.",
 )
 @click.option(
     "--to-namespace",
     metavar="NEW",
-    help="Restore a copy of the -n namespace into this namespace, alongside the original.",
+    help="Restore the objects into this namespace as a copy, leaving the original namespace (-n) unchanged.",
 )
 @click.option(
     "--kubeconfig",
@@ -82,7 +83,7 @@ lazy from backstay.jobs.undelete.request import RestoreRequest
 @click.option(
     "--wait",
     type=Duration(),
-    help="Give up after this long without progress. Default: 5m, or 30s for a third-party finalizer.",
+    help="How long to wait without progress before giving up. Default: 5m, or 30s when waiting for a third-party finalizer.",
 )
 @click.option(
     "--into-other-cluster",
@@ -93,7 +94,8 @@ lazy from backstay.jobs.undelete.request import RestoreRequest
 @click.option(
     "--with-volumes",
     is_flag=True,
-    help="With --into-other-cluster, also restore PersistentVolumes and volume snapshots, with their policy set to Retain.",
+    help="With --into-other-cluster, also restore PersistentVolumes and volume snapshots, and set their reclaim or "
+    "deletion policy to Retain.",
 )
 @source_argument(before_type=True, with_archive=True)
 @click.argument("words", metavar="[TYPE]... | TYPE/NAME...", nargs=-1)
@@ -109,19 +111,19 @@ def command(call: Call, *, source: str, kube: KubeSettings, **options: Any) -> i
     added since the backup are listed, and are deleted only with --prune. If either kind remains, the exit status is 3. Before
     an object is replaced or deleted, it is saved in the state directory.
 
-    When you run the command interactively, the plan also covers the rest of the incident: objects that your selection refers
-    to, objects that must be overwritten, and blocking objects that controllers have created, such as an empty PVC. You can
-    accept the whole plan, restore only the missing objects, or cancel; declining part of the plan is not an error. On its
-    own, --yes does not overwrite or remove anything, but prints the command that does. Volumes are never deleted. Roles, role
-    bindings, ServiceAccounts and Secrets that were deleted just before the incident are listed but not restored, unless you
-    specify them or a restored object requires them.
+    When you run the command interactively, the plan also includes related changes: it restores objects that your selection
+    refers to, overwrites objects where necessary, and replaces objects that controllers have since created and that block the
+    restore, such as an empty PVC. You can accept the whole plan, restore only the missing objects, or cancel; declining part of
+    the plan is not an error. On its own, --yes does not overwrite or remove anything, but prints the command that does. Volumes
+    are never deleted. Roles, role bindings, ServiceAccounts and Secrets that were deleted shortly before the other objects may
+    have been revoked on purpose. They are listed, and are restored only if you specify them or a restored object requires them.
 
-    If you omit SOURCE, all repositories in backstay.toml are searched. For a repository, the restore point is the state just
-    before the most recent deletion of the selected objects or, if none were deleted, before their most recent change. The
-    command also searches the revision history of the running etcd, after saving that history to the change archive or, if
-    there is no archive, as an extra backup. You are prompted to choose if the restore point skips newer backups because of
-    objects that you did not specify, or if an object has several plausible versions. Use --at to select a restore point
-    explicitly. You can rerun an interrupted restore.
+    If you omit SOURCE, all repositories in backstay.toml are searched. From a repository, the selected objects are restored as
+    they were just before their most recent deletion. If none were deleted, their most recent change is reverted. The command
+    also searches the revision history of the running etcd. It first saves that history to the change archive, or as an extra
+    backup if there is no archive. You are prompted to choose a restore point if an object has several plausible versions, or if
+    objects that you did not specify would cause newer backups to be skipped. Use --at to select a restore point explicitly. You
+    can rerun an interrupted restore.
 
     If the API server is down, use `backstay recover`. To restore etcd keys without Kubernetes, use `backstay restore-keys`.
     """

@@ -41,8 +41,8 @@ _OLD_CLUSTER = (
     "corrupt its data."
 )
 _UNRETAINED = (
-    "Before you delete anything in the old cluster, set the policy of {} to Retain there. With the backed-up policy, "
-    "the old cluster would delete data that this cluster is using."
+    "Before you delete anything in the old cluster, set the reclaim or deletion policy of {} to Retain there. "
+    "Otherwise, the old cluster could delete data that this cluster is using."
 )
 
 
@@ -337,7 +337,10 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
     if storage := [_title(addition) for addition in plan.pruned if addition.identity.kind in STORAGE]:
         yield f"the files in {_named(storage)} are not saved, and will be permanently deleted if the reclaim policy is Delete"
     if unread := sum(step.left is Left.NOT_READ and not step.problem for step in plan.steps):
-        yield f"{counted(unread, 'object')} cannot be decoded from the backup and may differ from it (try --encryption-config)"
+        yield (
+            f"cannot compare {counted(unread, 'object')} with the backup, because the backed-up data cannot be "
+            "decoded (try --encryption-config)"
+        )
     if copy is not None:
         for step in plan.attempted:
             yield from (f"{_title(step)} {note}" for note in copy.notes_on(step.identity, step.stored))
@@ -385,7 +388,9 @@ def obstacles_plain(plan: Plan) -> list[Plain]:
 
 def displacement_text(volume: str) -> str:
     """What a person must know about the volume of a replaced claim."""
-    return printable(f"the displaced volume {volume} is kept with reclaim policy Retain and may contain newer data")
+    return printable(
+        f"the replaced PVC's volume {volume} may contain newer data, so it is kept with reclaim policy Retain"
+    )
 
 
 def lacks_plain(plan: Plan) -> list[Plain]:

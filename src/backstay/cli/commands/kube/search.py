@@ -98,9 +98,9 @@ def command(
 ) -> int | None:
     """Find objects in SOURCE that match all of the specified conditions: TEXT, --label, --field and --jsonpath.
 
-    With --label, --field or --jsonpath, a single argument after SOURCE is interpreted as TYPE, not TEXT. Secret values are
-    also searched for TEXT, both as plain text and as base64, but are shown only with --show-secrets. The exit status is 1 if
-    there are no matches, or 3 if the latest saved state could not be read.
+    With --label, --field or --jsonpath, a single argument after SOURCE is interpreted as TYPE, not TEXT. Secret values are also
+    searched for TEXT, both as plain text and as base64, but are shown only with --show-secrets. The exit status is 1 if there
+    are no matches, or 3 if the most recently backed-up data could not be read.
     """
     types, text = _words(words, has_others=bool(label or field or jsonpath))
     searches = _searches(text, label, field, jsonpath, ignore_case=ignore_case)

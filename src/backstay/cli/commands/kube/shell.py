@@ -67,7 +67,8 @@ def _check(call: Call, words: tuple[str, ...], file: Path | None) -> None:
         )
     if file is None and call.output is not Format.TABLE:
         raise errors.Usage(
-            "--output requires --write-kubeconfig, because the output is otherwise produced by the command that you run",
+            "--output can only be used with --write-kubeconfig, because backstay does not control the output of the "
+            "command that you run",
             next_step="to pass options to the command, put `--` before it",
         )
     if words and shutil.which(words[0], path=call.environment.get("PATH")) is None:

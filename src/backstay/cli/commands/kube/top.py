@@ -20,8 +20,8 @@ lazy from backstay.text.values import size_text
 
 _ROWS_ON_TERMINAL = 3
 _REMEDY = (
-    "To reduce the size, delete LIVE objects that are no longer needed. Run `backstay defragment --compact` to "
-    "reclaim HISTORY and unused pages."
+    "To reduce the size, delete objects that are no longer needed (LIVE). Run `backstay defragment --compact` to "
+    "reclaim the space used by old revisions (HISTORY) and free pages."
 )
 
 
@@ -59,8 +59,8 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
         state = state_of_opened(objects)
     if state is not None and state.is_archived:
         call.reporting.note(
-            "HISTORY includes every change since the backup, even if etcd has compacted it, and the database file "
-            "size is as of the backup"
+            "the HISTORY column includes every change since the backup, even changes that etcd has compacted. The "
+            "database file size was measured when the backup was taken"
         )
     plain = {**_top_plain(usage), "file_bytes": file_bytes, "quota_bytes": quota}
     call.show(

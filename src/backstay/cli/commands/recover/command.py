@@ -103,7 +103,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--leave",
     "leave_name",
     metavar="NAME",
-    help="Permanently remove member NAME from the cluster, or stop waiting for it after a recovery.",
+    help="Permanently remove member NAME from the cluster. After a recovery, use this option to stop waiting for a "
+    "member that will not rejoin.",
 )
 @click.option("--resume", is_flag=True, help="Resume an interrupted recovery.")
 @click.option(
@@ -115,7 +116,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--before",
     default="",
     metavar="ID",
-    help="With --rollback on multiple hosts: the recovery to roll back. Run --stand-by first to get the ID.",
+    help="With --rollback on multiple hosts, the ID of the recovery to roll back. Run --stand-by first to get this ID.",
 )
 @click.option(
     "--founder",
@@ -134,21 +135,22 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--seen",
     multiple=True,
     metavar="LINE",
-    help="The line printed by --stand-by or --look on another host. Can be repeated.",
+    help="The data summary that `recover --stand-by` or `recover --look` printed on another host. Can be repeated.",
 )
 @click.option(
     "--for",
     "whom",
     metavar="NAME",
-    help="With --stand-by: the etcd --name of the host that will recover the cluster. Otherwise: the distribution "
-    f"({', '.join(distribution.value for distribution in Distribution)}) whose restore commands should be printed.",
+    help="With --stand-by, the etcd member name of the host that will recover the cluster. Without --stand-by, the "
+    f"Kubernetes distribution ({', '.join(distribution.value for distribution in Distribution)}) for which to print "
+    "restore commands.",
 )
 @click.option(
     "--apply",
     "applies",
     is_flag=True,
-    help="On k0s: perform the recovery even with --yes or when running non-interactively. Without this option, the "
-    "command only prints the k0s restore commands in those cases.",
+    help="On k0s, perform the recovery instead of only printing the k0s restore commands. This option is needed only "
+    "with --yes or when running non-interactively.",
 )
 @click.option("--plan", "plan_only", is_flag=True, help="Alias for --dry-run.")
 @click.option(
@@ -167,29 +169,31 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--cluster-name",
     default="",
     metavar="NAME",
-    help="Allow the recovery to replace a healthy cluster, or --rollback to discard more than a day of writes. NAME "
-    "is the etcd --name on this host (with kubeadm, the node name), not the cluster name in backstay.toml.",
+    help="Confirm a destructive operation: replacing a healthy cluster, or discarding more than a day of writes with "
+    "--rollback. NAME is this host's etcd member name (with kubeadm, the node name), not the cluster name in "
+    "backstay.toml.",
 )
 @click.option(
     "--lease",
     type=click.Choice(["drop-stale", "keep"]),
-    help="drop-stale (default): for non-Kubernetes data that may be missing later writes, drop short-lived leases "
-    "and their keys so that locks do not revert to earlier owners; keep: keep all leases.",
+    help="How to restore leases. `keep` restores all of them. `drop-stale` (the default) drops short-lived leases "
+    "and their keys when restoring non-Kubernetes data that may be missing recent writes, so that locks are not "
+    "returned to their previous owners.",
 )
 @click.option(
     "--pki",
     type=click.Choice(["restore", "keep"]),
-    help="What to do if the host's CAs or service account signing key differ from the backup: restore the saved keys "
-    "and control-plane flags (also possible after the recovery), or keep the current ones. By default, the saved "
-    "keys are restored after a reinstallation and the current keys are kept after a CA rotation; otherwise, the "
-    "command prompts.",
+    help="Which keys to use if this host's CAs or service account signing key differ from the backup. `restore` "
+    "installs the backed-up keys and control-plane flags, and can also be used after the recovery. `keep` leaves the "
+    "current keys in place. The default is `restore` after a reinstallation and `keep` after a CA rotation. In other "
+    "cases, the command prompts you.",
 )
 @switch_option("--skip-hash-check", help="Skip the SHA-256 check. Required for a bare `member/snap/db` file.")
 @switch_option(
     "--skip-preflight",
-    help="Continue even if the control plane may fail to restart because of a problem with an image, the container "
-    "runtime, the kubelet, a setting, a certificate or a missing encryption key. With --statefulset: confirm that "
-    "you have paused the operator, Argo CD or Flux.",
+    help="Continue even if the checks find that the control plane may fail to restart. The checks cover images, the "
+    "container runtime, the kubelet, settings, certificates and encryption keys. With --statefulset, this option "
+    "confirms that you have paused the operator, Argo CD or Flux.",
 )
 @source_options
 @click.argument("argument", metavar="[SOURCE]", required=False)
@@ -198,11 +202,12 @@ def command(
 ) -> int | None:
     """Recover the control plane on this host. etcd can run as a static pod (kubeadm), a systemd unit, a container or part of k0s.
 
-    Without options, the host joins the other members if they are healthy and already have its data. Otherwise, the command selects
-    the best available source: the etcd data directory, a backup plus later writes from etcd's write-ahead log, a repository in
-    backstay.toml, a snapshot file or salvaged data. If no single source contains all of the data, it asks you to choose. The plan
-    shows what would be lost. To select the source yourself, specify it as SOURCE or with --from, or use --at. On a new host,
-    --from REPO and --join URL --from REPO also install the certificates and manifests if the backup contains them.
+    By default, this host rejoins the cluster if the other members are healthy and already have all of its data. Otherwise, the
+    command selects the best available source: the etcd data directory, a backup plus later writes from etcd's write-ahead log,
+    a repository in backstay.toml, a snapshot file or salvaged data. If no single source contains all of the data, it asks you
+    to choose. The plan shows what would be lost. To select the source yourself, specify it as SOURCE or with --from, or use
+    --at. On a new host, --from REPO and --join URL --from REPO also install the certificates and manifests if the backup
+    contains them.
 
     The command stops the API server, the controllers and etcd, then restores the data into a new directory next to the old one. If
     this host has an etcd binary, it is used to verify the restored data. The command then moves the old data aside without

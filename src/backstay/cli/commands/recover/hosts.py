@@ -216,8 +216,8 @@ def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
     is_asked = not cluster_name and sys.stdin.isatty()
     if not is_asked or ask_for_name(call, f"discard the data on {', '.join(guarded)}", guarded[0]) not in names:
         raise errors.ClusterHealthy(
-            f"nothing was changed because the plan would discard data on {', '.join(guarded)} that is in use or "
-            "contains later writes",
+            f"nothing was changed, because the data on {', '.join(guarded)} is still in use or contains newer writes, "
+            "and the recovery would discard it",
             next_step=f"to replace it anyway, add {fragment('--cluster-name {}', guarded[0])}",
         )
 

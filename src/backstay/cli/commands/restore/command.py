@@ -130,9 +130,9 @@ def command(
     or there is no match, the command lists the nearest restore points instead of restoring. A restore never overwrites existing
     files, and the output is renamed to its final name only after it has been verified.
 
-    `before-delete:KEY` selects the last restore point before the deletion of KEY began, when a Kubernetes object was not yet
-    Terminating. The command warns if the object's namespace was already Terminating. If the value is encrypted, it either warns or
-    refuses to restore.
+    `before-delete:KEY` selects the last restore point before the deletion of KEY began, so a Kubernetes object is restored as
+    it was before it entered the Terminating state. The command warns if the object's namespace was already Terminating. If the
+    value is encrypted, the command either prints a warning or refuses to restore.
 
     When restoring Kubernetes data to a directory, the command bumps the revision and compacts older revisions so that controllers
     discard their caches and relist all objects.
@@ -365,11 +365,17 @@ def _details(restored: RestoredPoint, state: State) -> list[tuple[str, object]]:
 def _notes(restored: RestoredPoint, *, in_full: bool) -> Iterator[str]:
     plan, directory_plan = restored.plan, restored.directory_plan
     if plan.is_of_history:
-        yield "users, roles, alarms and leases are restored as of the backup, because history is recorded only for keys"
+        yield (
+            "users, roles, alarms and leases are restored as they were when the backup was taken, because etcd keeps "
+            "a revision history only for keys"
+        )
     if restored.closed_gaps:
         yield restored.closed_gaps
     elif in_full and restored.compact_revision > plan.facts.compact_revision:
-        yield f"the history before revision {restored.compact_revision} is omitted because etcd may have compacted it"
+        yield (
+            f"the revision history before revision {restored.compact_revision} was not restored, because etcd may "
+            "have compacted it"
+        )
     if directory_plan is not None:
         yield from directory_plan.changes if in_full else ()
         yield from directory_plan.notices
@@ -378,7 +384,10 @@ def _notes(restored: RestoredPoint, *, in_full: bool) -> Iterator[str]:
         yield encryption_notice(keys)
 
 
-_BUMP = "If this lowers the revision, running clients will miss changes: restart them or use --bump-revision"
+_BUMP = (
+    "If the restored revision is lower than the current one, running clients will miss changes, so restart them or "
+    "use --bump-revision"
+)
 
 
 def _next_with_file(plan: PointPlan) -> str:

@@ -100,12 +100,12 @@ def directory_options(function: CommandBody) -> CommandBody:
         add(["--wal-dir"], metavar="DIR", help="Store the write-ahead log in this directory instead of member/wal."),
         SwitchOption(["--all-members"], default=False, section=SECTION, help="Create a NAME.etcd directory for each member."),
         add(["--bump-revision"], type=click.IntRange(0, _MOST), metavar="NUMBER",
-            help="Bump the revision by NUMBER and compact older revisions. Default: 1000000000, or a multiple of "
-            "that if the repository records an earlier bump."),
+            help="Bump the revision by NUMBER and compact older revisions. Default: 1000000000, or a multiple of it "
+            "if the repository shows that the revision has been bumped before."),
         SwitchOption(["--keep-revision"], default=False, section=SECTION, help="Do not bump the revision."),
         add(["--leases", "--lease"], type=click.Choice([treatment.value for treatment in LeaseTreatment]),
-            help="keep (default): restore leases as saved; refresh: reset them to their full TTL; drop: delete "
-            "leases but keep their keys; drop-keys: delete both."),
+            help="How to restore leases: `keep` (the default) restores them as saved, `refresh` resets them to their "
+            "full TTL, `drop` deletes them but keeps their keys, and `drop-keys` also deletes their keys."),
         SwitchOption(["--clear-alarms"], default=False, section=SECTION, help="Do not restore active alarms."),
     ]  # fmt: skip
     return attach(function, parameters, Family("directory", DirectoryOptions))

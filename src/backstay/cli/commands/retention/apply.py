@@ -34,9 +34,9 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
     same options.
 
     The plan is recomputed, and the command exits with status 9 if it has changed. The first 8 characters of the hash are
-    sufficient. Marked backups are not deleted immediately: `retention sweep` deletes them after a grace period, which defaults to
-    one day. Until then, you can unmark them with `retention undelete`. If REPO is defined in backstay.toml, you cannot mark backups
-    that are kept by the retention rules in that file.
+    sufficient. Marked backups are not deleted immediately: `retention sweep` deletes them after a grace period, which defaults
+    to one day. Until then, you can unmark them with `retention undelete`. If REPO is defined in backstay.toml, the retention
+    rules in that file take precedence, so you cannot mark backups that they keep.
     """
     now, wanted = call.now(), wanted.strip().lower()
     if not _HASH.fullmatch(wanted):

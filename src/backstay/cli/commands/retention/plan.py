@@ -193,6 +193,6 @@ def _links(plan: Plan) -> list[str]:
     if not plan.links:
         return []
     return [
-        f"{len(plan.links)} objects ({size_text(plan.link_bytes)}) are kept only because later backups depend on "
-        f"them; `backstay retention merge` would merge them into {plan.merges}"
+        f"{len(plan.links)} data files ({size_text(plan.link_bytes)}) are kept only because later backups depend on "
+        f"them; `backstay retention merge` would reduce their number to {plan.merges}"
     ]

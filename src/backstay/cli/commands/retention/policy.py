@@ -116,9 +116,9 @@ def policy_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--keep"], multiple=True, metavar="EVERY:FOR", section=POLICY,
-               help="Keep one backup per EVERY interval for the period FOR, such as 1d:30d; a period alone, such as "
-               "30d, keeps all backups. May be repeated. If --keep is given, backstay.toml is not read. Default: "
-               "taken from backstay.toml, otherwise 15m:7d 1h:30d 1d:90d 1mo:1y."),
+               help="A retention rule. For example, 1d:30d keeps one backup per day for 30 days, and 30d keeps all "
+               "backups for 30 days. May be repeated. If you use this option, backstay.toml is not read. Default: "
+               "the rules in backstay.toml, or else 15m:7d 1h:30d 1d:90d 1mo:1y."),
         Option(["--all-within"], metavar="PERIOD", section=POLICY,
                help="Keep all backups newer than PERIOD. Default: derived from `keep` and `archive` in "
                "backstay.toml, otherwise 7d."),
@@ -129,7 +129,8 @@ def policy_options(function: CommandBody) -> CommandBody:
                help="The time zone for day, week and month boundaries. Default: the tier's time zone in "
                "backstay.toml, otherwise UTC."),
         Option(["--allow"], multiple=True, type=click.Choice([guard.value for guard in Guard]), section=POLICY,
-               help="Override this safety check; a rejected plan lists the checks that failed. May be repeated."),
+               help="Override the specified safety check. If a plan is rejected, the output lists the checks that "
+               "failed. May be repeated."),
         Option(["--requires-copy"], default="", metavar="REPO", section=POLICY,
                help="Delete a backup only if REPO contains a copy of it that has been verified as `intact`."),
         Option(["--cluster"], default="", metavar="NAME", section=POLICY, help="Use only backups of this cluster."),

@@ -50,7 +50,8 @@ def report_merges(merges: MergeProofs, reporting: Reporting) -> ExitStatus:
 @switch_option("--allow-many", help="Allow deleting more than 20% of all backups.")
 @switch_option(
     "--only-declared",
-    help="In a copy of a repository, delete only what `retention sweep` has deleted from the original.",
+    help="If REPO was created by `backstay copy`, delete only what `retention sweep` has already deleted from the "
+    "original repository.",
 )
 def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_declared: bool) -> int:
     """Permanently delete unneeded data from REPO: backups marked for deletion at least a day ago, files replaced by `retention
@@ -59,9 +60,9 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     Before deleting anything, the command stores a signed record of what it will delete. It skips files that are locked in the
     storage backend or needed by a remaining backup or a running restore.
 
-    To guard against an attacker marking backups with a stolen key, additional checks apply. If REPO is defined in backstay.toml, a
-    marked backup is deleted only if the retention rules do not keep it or if you ran `backstay delete` on this host. Otherwise, the
-    command refuses to delete more than 20% of all backups at once and exits with status 9.
+    To guard against an attacker marking backups with a stolen key, additional checks apply. If REPO is defined in
+    backstay.toml, a marked backup is deleted only if the retention rules do not keep it or if you ran `backstay delete` on this
+    host. For any other repository, the command exits with status 9 instead of deleting more than 20% of all backups at once.
 
     --identity is required only to verify files merged by another host. The exit status is 3 if the storage backend refuses a
     deletion, 11 if another host has locked the repository, and 6 if a merged file does not match the files that it replaces.

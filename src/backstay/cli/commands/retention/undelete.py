@@ -43,8 +43,8 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
     --expired`.
 
     This is possible until `retention sweep` has deleted the backup. The next `retention apply` may mark the backup for deletion
-    again; use `backstay hold add` to prevent that. You can also specify a retained backup whose revision history is about to be
-    deleted. The exit status is 3 if a repository could not be updated.
+    again; use `backstay hold add` to prevent that. If only a backup's revision history is marked for deletion, specify that
+    backup to keep its history. The exit status is 3 if a repository could not be updated.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.Usage(f"--reason must be 1 to {LONGEST_REASON} characters long")

@@ -61,9 +61,8 @@ lazy from backstay.daemon.service import serve
     multiple=True,
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="A file containing the keys used to sign backups; required if the state directory does not contain "
-    "signing.key. Alternatively, set the BACKSTAY_SIGNING_KEY environment variable to the file's path or to the keys "
-    "themselves.",
+    help="A file containing the keys that sign backups. Required if signing.key is not in backstay's state "
+    "directory. Alternatively, set the BACKSTAY_SIGNING_KEY environment variable to the file's path or contents.",
 )
 @click.option(
     "--scratch",
@@ -97,7 +96,10 @@ lazy from backstay.daemon.service import serve
     help="Divide all wait times by this factor, for demonstrations.",
 )
 @click.option(
-    "--unit-failed", is_flag=True, hidden=True, help="Only send the alert for a failed unit; used by systemd."
+    "--unit-failed",
+    is_flag=True,
+    hidden=True,
+    help="Send an alert that a systemd unit has failed, without taking a backup. This option is used by systemd.",
 )
 def command(
     call: Call,

@@ -258,13 +258,14 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
             )
             if outcome.check.recalled:
                 lines.append(
-                    f"    no longer marked for deletion, because the retention rules now keep them: {outcome.check.recalled}"
+                    f"    backups unmarked for deletion because the retention rules now keep them: {outcome.check.recalled}"
                 )
         lines += _own_lines(outcome.maintenance)
         lines += [f"    {found}" for found in (*_own_warnings(outcome), *_unmounted_files(outcome))]
         if outcome.check_failure is not None:
             lines.append(
-                f"    saved but not verified, so no old backups were marked for deletion: {outcome.check_failure}"
+                "    the new backup could not be verified, so no old backups were marked for deletion: "
+                f"{outcome.check_failure}"
             )
     lines += _event_lines(report.outcomes, report.started)
     return "\n".join(lines)

@@ -97,7 +97,7 @@ def connection_help(url: str) -> str:
     default="",
     metavar="BACKUP",
     help="With --from REPO, the restore point to serve: latest, a tag, an ID, a revision, a time, or "
-    "before-delete:KEY. Default: the most recent saved state.",
+    "before-delete:KEY. Default: the most recent data, including archived changes.",
 )
 @click.option("--cluster", default="", metavar="NAME", help="With --from REPO, use only backups of this cluster.")
 @click.option(

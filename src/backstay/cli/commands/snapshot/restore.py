@@ -80,15 +80,17 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
     help="Bump the revision by NUMBER and compact older revisions. Default: 1000000000 for Kubernetes data, otherwise 0.",
 )
 @switch_option(
-    "--mark-compacted", help="Confirm the compaction, as with etcdutl. Required if --bump-revision is greater than 0."
+    "--mark-compacted",
+    help="Mark older revisions as compacted after a revision bump. As with etcdutl, this option is required if "
+    "--bump-revision is greater than 0.",
 )
 @switch_option("--keep-revision", help="Do not bump the revision, even for Kubernetes data.")
 @click.option(
     "--lease",
     type=click.Choice([treatment.value for treatment in LeaseTreatment]),
     default=LeaseTreatment.KEEP.value,
-    help="keep (default): restore leases as saved; refresh: reset them to their full TTL; drop: delete leases but "
-    "keep their keys; drop-keys: delete both.",
+    help="How to restore leases: `keep` (the default) restores them as saved, `refresh` resets them to their full "
+    "TTL, `drop` deletes them but keeps their keys, and `drop-keys` also deletes their keys.",
 )
 @switch_option("--clear-alarms", help="Do not restore active alarms.")
 @click.option(

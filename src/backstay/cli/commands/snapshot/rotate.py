@@ -82,8 +82,8 @@ _FOREVER = timedelta(days=366_000)
     "--max-key-loss",
     default="",
     metavar="PERCENT",
-    help="Place a hold on the last backup if the number of user keys drops by more than this percentage. Default: "
-    "`max_key_loss` for this cluster in backstay.toml, or 50%.",
+    help="Protect the previous backup from deletion if the number of user keys in etcd drops by more than this "
+    "percentage. Default: `max_key_loss` for this cluster in backstay.toml, or 50%.",
 )
 @switch_option("--compress", help="Compress with zstd.")
 @click.option(
@@ -113,10 +113,10 @@ def command(
 ) -> int:
     """Save a verified, timestamped snapshot with a .json metadata file, and delete old snapshots.
 
-    Timestamps in file names are in UTC. A backup is deleted only if it is older than --keep, the new backup was stored
-    successfully in the same directory or bucket, and newer verified backups remain. The command identifies the backups that it
-    created by their .json files. Backups created by other scripts are deleted only with --remove-unrecorded, and only if they
-    follow the same naming pattern. Other files are never modified.
+    Timestamps in file names are in UTC. Backups older than --keep are deleted after the new backup has been stored in the same
+    directory or bucket, provided that newer verified backups remain. The command identifies the backups that it created by
+    their .json files. Backups created by other scripts are deleted only with --remove-unrecorded, and only if they follow the
+    same naming pattern. Other files are never modified.
 
     To save a single file, use `backstay snapshot save`; for incremental backups, use `backstay backup`.
     """

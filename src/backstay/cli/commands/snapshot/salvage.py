@@ -40,7 +40,8 @@ _SHOWN = 20
 )
 @switch_option(
     "--without-doubtful",
-    help="Omit keys whose values may be outdated because a later update or deletion could be in the unreadable part.",
+    help="Omit keys that may be outdated because they could have been updated or deleted in the unreadable part of "
+    "the database.",
 )
 @unpacking_options
 @click.argument("damaged", type=click.Path(readable=False), metavar="DAMAGED")
@@ -154,7 +155,7 @@ def _name(missing: Missing) -> str:
     if missing.found:
         return f"possibly incomplete: {missing.found} records were found on other pages, but there may have been more"
     if not missing.key:
-        return "unknown: a key is missing or has an outdated value"
+        return "the affected key is unknown, so one key may be missing or outdated"
     return f"{key_text(missing.key)}" + (" (an older version; the latest was found)" if missing.superseded else "")
 
 
@@ -170,5 +171,5 @@ def _doubtful(salvage: Salvage) -> str:
         return ""
     rows = [(main, key_text(key)) for key, main in doubtful[:_SHOWN]]
     more = f"\nand {len(doubtful) - _SHOWN} more; use `-o json` to list all" if len(doubtful) > _SHOWN else ""
-    heading = "Salvaged, but possibly deleted or updated later in etcd (use --without-doubtful to omit these keys):"
+    heading = "These keys were salvaged, but etcd may have updated or deleted them later (use --without-doubtful to omit them):"
     return f"{heading}\n{columns(('REVISION', 'KEY'), rows)}{more}"
