@@ -116,9 +116,9 @@ def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
             return _choose_side(own, other, facts)
         case MemberRecovery.REVERT_CLUSTER:
             task = advice(
-                "decide whether to roll back the whole cluster; the plan shows the restore point. To restore "
-                "individual objects, use `backstay kube restore`. If the change was intentional, remove the hold "
-                "that `backstay status` shows after the next backup"
+                "decide whether to roll back the whole cluster; the command below shows the restore point. To "
+                "restore individual objects instead, use `backstay kube restore`. If the change was intentional, "
+                "wait for the next backup, then remove the hold (expiry protection) that `backstay status` reports"
             )
             return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
         case MemberRecovery.REPLACE_EMPTIED_MEMBERS:
@@ -150,8 +150,9 @@ def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision
     """The advice for a person who has to choose between two sides. A higher revision is not more data."""
     joining = suggest(OWN, "sudo backstay recover --join {} --cluster-name {}", join_url_of(other), own.name)
     task = advice(
-        "{}choose which data to keep; keys that exist only on the other side will be lost.{} To keep the cluster "
-        "running on {}, run `{}`. To keep this host's data or backups, run `sudo backstay recover`",
+        "{}choose which copy of the data to keep, because keys that exist only in the discarded copy will be lost.{} "
+        "To keep the cluster that is running on {}, run `{}`. To keep this host's data or backups, run `sudo "
+        "backstay recover`",
         _recover_first(facts),
         "" if own.serves else " Until then, do not start etcd on this host.",
         other.name,
@@ -233,7 +234,10 @@ def join(facts: Facts, member: MemberState) -> Advice:
     """Copy all data from a member that has a quorum."""
     distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
     if not facts.is_recoverable and distribution in (None, Distribution.OPENSHIFT):
-        steps = "keep a copy of its data directory, remove it from the cluster, add it again and start it without data"
+        steps = (
+            "back up its data directory, remove the member from the cluster, add it again and start it with an empty "
+            "data directory"
+        )
         how = (
             "follow the OpenShift documentation page `Replacing an unhealthy etcd member`"
             if facts.kind is InstallationKind.OPENSHIFT
@@ -255,14 +259,17 @@ def join(facts: Facts, member: MemberState) -> Advice:
     is_listed = any(own & {listed.name, *listed.peer_urls} for listed in member.lists)
     silent = [peer.name for peer in facts.peers if not peer.listens and peer.name in map(name_of, member.lists)]
     replaces = options("--replaces", silent if not is_listed and len(silent) == 1 and facts.server is None else [])
-    why = "the other members have quorum, so this host will copy all data from them and move its old data aside"
+    why = "the other members have quorum, so this host will move its old data aside and resync from them"
     return suggest(OWN, "sudo backstay recover --join {}{}", join_url_of(member), replaces, note=why)
 
 
 def join_server(facts: Facts) -> Command:
     """Copy all data from the k3s or RKE2 server that this one joins. A reset would create a second cluster."""
     host = (host_of(facts.server.joins) if facts.server is not None else "") or "HOST"
-    why = advice("restore this server with `sudo backstay recover --from SOURCE` only if no other servers remain")
+    why = advice(
+        "if all other servers are lost, restore this one with `sudo backstay recover --from SOURCE`; otherwise, do "
+        "not restore it"
+    )
     return suggest(
         OWN, "sudo backstay recover --join {}", f"https://{f'[{host}]' if ':' in host else host}:2379", note=why
     )
@@ -321,7 +328,7 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
         return Decision(task, suggest(OWN, "sudo backstay keys {} --count", target))
     if is_in_use:
         return Decision(
-            "stop this etcd, which is not serving clients but holds a lock on its database; then run doctor again",
+            "stop this etcd process, which is locking the database without serving clients, then run doctor again",
             etcd_log(facts),
         )
     why = "this writes a new directory and leaves the old one unchanged"
@@ -329,8 +336,8 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
         return _restore_from_repository(facts, target, why)
     if source is None and facts.newest_backup is not None:
         task = (
-            f"choose between this member's data and {facts.newest_backup.path}; neither is known to contain all of "
-            "the other's writes"
+            f"choose whether to restore this member's data or {facts.newest_backup.path}; each may contain writes "
+            "that are missing from the other"
         )
         return Decision(task, suggest(OWN, "sudo backstay keys {} --count", facts.newest_backup.path))
     if source is None and facts.repositories:
@@ -347,7 +354,7 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
     later = options(
         "--roll-forward", [facts.data_dir] if facts.data_dir and is_backup and facts.identity.node_id else []
     )
-    why += "; omit --roll-forward if the WAL does not continue from the backup" if later else ""
+    why += "; omit --roll-forward if there is a gap between the backup and the WAL" if later else ""
     return suggest(
         OWN, "sudo backstay snapshot restore {}{} --data-dir {}", _with_options(source), later, target, note=why
     )
@@ -382,15 +389,15 @@ def ask_the_others(facts: Facts) -> Decision:
     names = listed(peer.name for peer in silent)
     lost = (
         advice(
-            "`sudo backstay recover --stand-by --for NAME` on each host, starting with those without data (NAME is "
-            "the member to recover first)"
+            "`sudo backstay recover --stand-by --for NAME` on each host, where NAME is the member to recover first. "
+            "Start with the hosts that have no data"
         )
         if facts.is_recoverable
         else "a restore"
     )
     task: str = advice(
-        "{}run doctor on {} and start etcd there; if it is already running, check the firewall. Only if a majority "
-        "of members are permanently lost, continue with {}",
+        "{}run doctor on {} and start etcd there; if it is already running, check the firewall. If most members are "
+        "permanently lost, the last resort is {}",
         doctor_first(facts),
         names,
         lost,
@@ -411,9 +418,9 @@ def ask_the_others(facts: Facts) -> Decision:
         return Decision(task, doctor_on(first.host, facts), unknown)
     # Each damaged host names the next one in the alphabet, so that the advice does not go in a circle.
     task = advice(
-        "{}start etcd on {}, following doctor's advice there. If that data is also corrupt, run `sudo backstay "
-        "recover --look` on each host, then run doctor here with one --seen LINE per host to find the most recent "
-        "data",
+        "{}run doctor on {} and follow its advice to start etcd. If the data there is also corrupt, find the most "
+        "recent data: run `sudo backstay recover --look` on each host, then pass each output line to doctor here "
+        "with --seen LINE",
         doctor_first(facts),
         names,
     )
@@ -431,8 +438,8 @@ def _go_on_without_peers(facts: Facts) -> Decision:
     """There is no other host to ask. An installer may have run a temporary member here."""
     names = [peer.name for peer in facts.peers]
     task = advice(
-        "nothing is listening at the address of {}, which is on this host. Start that etcd if it still exists; "
-        "otherwise, run `sudo backstay recover{}`",
+        "member {} is registered with an address on this host, but nothing is listening there. Start that member if "
+        "it still exists; otherwise, run `sudo backstay recover{}`",
         listed(names),
         options("--gone", names),
     )
@@ -451,8 +458,8 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
     members = tuple(line.member for line in lines.values())
     if running := [member for member in members if member.is_running and not lacks_data(member)]:
         summary = (
-            "A majority of members are lost. The most recent data cannot be identified while etcd is running on "
-            f"{running[0].name}"
+            "A majority of members are lost. doctor cannot tell which member has the latest data while etcd is "
+            f"running on {running[0].name}"
         )
         first = _next_to_stop(
             [*running, *(one for one in members if lacks_data(one) and not lines[one.name].stands_by)]
@@ -471,7 +478,7 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
         case verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect():
             summary = describe(verdict).capitalize()
         case verdicts.Join() | verdicts.Refusing() | verdicts.Healthy():
-            summary = "The --seen lines show members that are accepting requests, so a new cluster is not needed"
+            summary = "According to the --seen options, some members are still accepting requests, so a new cluster is not needed"
         case _:
             assert_never(verdict)
     return summary, Decision(advice("run `backstay recover --hosts {}` to compare the members' data", ",".join(lines)))
@@ -492,7 +499,7 @@ def _bootstrap_by_hand(chosen: Survivor, lines: Sequence[Survivor], facts: Facts
     own_dir = facts.data_dir if chosen is facts.survivors[0] else None  # another host may have another path
     is_best = is_best_source(chosen.member, tuple(line.member for line in lines))
     source = options("--from", [own_dir] if is_best and own_dir is not None else [])
-    then = "the recovery report ends with the command to run on the other hosts"
+    then = "when the recovery finishes, it prints the command to run on the other hosts"
     seen = options("--seen", map(str, others.values()))
     return summary, _on(chosen, facts, suggest(OWN, "sudo backstay recover{}{}{}", source, gone, seen, note=then))
 
@@ -503,7 +510,8 @@ def _next_to_stop(members: Iterable[MemberState]) -> MemberState:
 
 def _stand_by(line: Survivor, founder: str, facts: Facts) -> Command:
     note = advice(
-        "{}run the command below, which prints a new --seen option, then rerun `backstay doctor` here with that option",
+        "{}run the command below, then rerun `backstay doctor` on this host with the new --seen option that the "
+        "command prints",
         _recover_first(facts),
     )
     vote = options("--for", [founder] if founder else [])
@@ -527,7 +535,8 @@ def _continue_on(facts: Facts, other: MemberState) -> Command:
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
     gone = options("--gone", [name for name in map(name_of, other.lists) if name != other.name])
     why = advice(
-        "{}run {}, which has all the data, as a single-member cluster; then run the last command from its report on this host",
+        "{}restart {} as a single-member cluster, because it has all the data. Then, on this host, run the command "
+        "at the end of its recovery report",
         _recover_first(facts),
         other.name,
     )

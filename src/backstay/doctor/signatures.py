@@ -347,8 +347,8 @@ OF_KUBELET = (
     Signature(_FAILS, ("inotify_init ... too many open files", "fsnotify watcher: too many open",
         "inotify_add_watch ... no space"), "increase fs.inotify.max_user_instances and fs.inotify.max_user_watches with sysctl"),
     Signature(_FAILS, ("invalid kernel flag:",),
-        "use sysctl to set the kernel parameter to the value shown in the log, which the kubelet's "
-        "protectKernelDefaults setting requires"),
+        "use sysctl to set the kernel parameter to the value shown in the log; the kubelet requires this value "
+        "because protectKernelDefaults is enabled"),
     Signature(_FAILS, ("10250: bind: address already in use", "listen tcp ... :102 ... address already in use"),
         "stop the process that is using this port, usually a second kubelet"),
     Signature(_FAILS, ("k8s_POD_etcd ... is already in use by", "failed to reserve sandbox name ... etcd"),

@@ -2,13 +2,13 @@
 
 from backstay.errors.findings import Alert, FindingKind, Route, Severity
 
-_ASK_RUN = "run `backstay run --now` on the backup host to take a new backup or see what is missing"
+_ASK_RUN = "run `backstay run --now` on the backup host, which either takes a new backup or reports what is missing"
 BACKUP_UNREADABLE = FindingKind(
     "backup-unreadable",
     Severity.WARNING,
     "Some values in the backup cannot be decrypted because its EncryptionConfiguration is missing or does not "
-    "contain the required key. A running API server may still have the key in memory. The last readable backup is "
-    "protected from expiry.",
+    "contain the required key. A running API server may still have the key in memory. backstay retains the last "
+    "backup that can be fully decrypted.",
     f"do not restart the API servers; {_ASK_RUN}",
     Route(is_urgent=True),
 )
@@ -86,8 +86,8 @@ KIT_NO_SLOT = FindingKind(
     "kit-no-slot",
     Severity.WARNING,
     "One of the repository's recipient keys cannot decrypt the latest backup.",
-    "run `backstay recipient rewrap REPO --identity FILE`, where FILE is a private key that can decrypt the backup, "
-    "to make the backup decryptable with the other keys too",
+    "re-encrypt the backup's keys for all recipients by running `backstay recipient rewrap REPO --identity FILE`, "
+    "where FILE is a private key that can decrypt the backup",
 )
 KIT_SEALED = FindingKind(
     "kit-sealed",
@@ -129,9 +129,9 @@ KIT_NEEDS_SERVICE = FindingKind(
 KIT_SECOND_KEY = FindingKind(
     "kit-second-key",
     Severity.NOTE,
-    "The certificates and keys in the backup are encrypted to `companion_recipients`. Restoring them on a new "
-    "machine requires one of the corresponding private keys.",
-    "store that key as securely as the recovery kit, and pass both to `recover` with --identity",
+    "The certificates and keys in the backup are encrypted separately, with the public keys listed in "
+    "`companion_recipients`. To restore them on a new machine, you need one of the matching private keys.",
+    "store that private key as securely as the recovery kit, and pass both files to `backstay recover` with --identity",
 )
 KIT_TOKEN_MISSING = FindingKind(
     "kit-token-missing",
@@ -142,9 +142,9 @@ KIT_TOKEN_MISSING = FindingKind(
 KIT_COPIES_FEW = FindingKind(
     "kit-copies-few",
     Severity.WARNING,
-    "A recommended copy of the backups is not configured in backstay.toml. The 3-2-1 rule requires two copies in "
-    "addition to etcd itself, on different storage systems, with one of them off-site. backstay also recommends one "
-    "copy in object storage and one that can be read without backstay.",
+    "backstay.toml does not configure all of the recommended backup destinations. The 3-2-1 rule calls for two "
+    "backup copies on different storage systems, one of them off-site. backstay also recommends keeping one copy in "
+    "object storage and one in a format that can be read without backstay.",
     "add the missing destinations to the cluster's `repositories` in backstay.toml",
 )
 KIT_RELEASE_UNKNOWN = FindingKind(
@@ -157,12 +157,13 @@ KIT_RELEASE_UNKNOWN = FindingKind(
 BACKUP_UNCOMPARED = FindingKind(
     "backup-uncompared",
     Severity.WARNING,
-    "etcd may have lost data while a backup host was replaced or lost its state directory. Backups continued but "
-    "were not compared with an earlier backup, and in the same period etcd lost many keys, was rolled back or became "
-    "a different cluster. The earlier backup is retained until you release it.",
+    "etcd may have lost data while a backup host was replaced or lost its state directory. backstay normally detects "
+    "data loss by comparing each backup with the previous one, but that comparison was missed. During the same "
+    "period, etcd lost many keys, was rolled back or was replaced by a different cluster. The earlier backup is "
+    "therefore retained until you release it.",
     "compare the backup with etcd by running `sudo backstay recover --plan --identity FILE`. If no data is missing, "
-    "release it with `backstay hold remove REPO ID --reason TEXT`, or, for plain files, by creating an empty file "
-    "NAME.released next to it",
+    "allow the backup to expire with `backstay hold remove REPO ID --reason TEXT`. If the backup is a plain file, "
+    "create an empty file named NAME.released next to it instead",
 )
 BACKUP_NOT_REMEMBERED = FindingKind(
     "backup-not-remembered",
@@ -175,9 +176,9 @@ BACKUP_NOT_REMEMBERED = FindingKind(
 HISTORY_BREAK = FindingKind(
     "history-break",
     Severity.WARNING,
-    "etcd may have lost data since the previous backup. etcd was wiped or restored, its host was reverted, or more "
-    "keys were deleted than `max_key_loss` allows. The last backup before this history break is retained until you "
-    "restore the data or acknowledge the loss.",
+    "etcd may have lost data since the previous backup. Either etcd was wiped or restored, its host was reverted to "
+    "an earlier state, or more keys were deleted than `max_key_loss` allows. backstay calls this a history break, "
+    "and retains the last backup taken before it until you restore the data or acknowledge the loss.",
     "to recover the data, run `sudo backstay doctor` on an etcd host. If keys were deleted, first check what is "
     "missing with `backstay kube lost`. If the change was intentional, run `backstay hold remove --reason TEXT`",
     Route(Alert.BREAKS),
@@ -186,8 +187,10 @@ KEYS_NOT_BACK = FindingKind(
     "keys-not-back",
     Severity.NOTE,
     "At least 90% of the deleted keys exist again, so the mass deletion warning has been cleared. The last backup "
-    "before the deletion remains on hold until all keys are restored or you remove the hold.",
-    "if you do not need the remaining keys, remove the hold listed by `backstay hold list REPO`",
+    "taken before the deletion remains on hold (protected from expiry) until all keys are restored or you remove the "
+    "hold.",
+    "if you do not need the keys that are still missing, let the backup expire by removing its hold; `backstay hold "
+    "list REPO` lists the holds",
 )
 
 SNAPSHOT_STALE = FindingKind(

@@ -30,9 +30,9 @@ KEYS_ON_HOST = FindingKind(
     "keys-on-host",
     Severity.WARNING,
     "The recovery kit or operator.key is stored on the host that is being backed up, and no off-host copy of the "
-    "current keys has been tested. If the host is lost, you may be unable to decrypt the backups. This finding is "
-    "only a note during the first day after setup and once a copy has been tested. Deleting the files does not clear "
-    "the warning.",
+    "current keys has been tested. If the host is lost, you may be unable to decrypt the backups. This warning "
+    "starts one day after setup and is downgraded to a note once you have tested a copy. Deleting the files does not "
+    "clear the warning.",
     "copy the keys to another machine and test the copy by pasting or piping it into `sudo backstay recipient test "
     "--identity -` on this host. Delete the originals only after the test passes. To acknowledge the risk instead, "
     f"{ACKNOWLEDGE}",
@@ -58,13 +58,15 @@ RETENTION_WAITS = FindingKind(
 )
 
 ADD_MAINTAIN = (
-    "add `maintain = true` under [clusters.{}] in backstay.toml so that `backstay run` runs drills and deletes "
-    "expired backups. To use a separate maintenance host instead, run `backstay admit REPO --maintainer --root-key "
-    "KIT` on that host, followed by `backstay run --identity FILE`, where FILE is the private key for the backups"
+    "add `maintain = true` under [clusters.{}] in backstay.toml so that `backstay run` runs drills (restore tests) "
+    "and deletes expired backups. To use a separate maintenance host instead, run `backstay admit REPO --maintainer "
+    "--root-key KIT` on that host, followed by `backstay run --identity FILE`, where FILE is the private key for the "
+    "backups"
 )
 _LET_MAINTAIN = ADD_MAINTAIN.format("NAME")
 ASK_RUN = (
-    "run `backstay run --now` on the backup host to run the drill and delete expired backups, or to see why it cannot"
+    "run `backstay run --now` on the backup host to run the drill (restore test) and delete expired backups; if "
+    "either step fails, the command prints the reason"
 )
 RUN_OR_RETIRE = (
     "run `backstay run --now --cluster NAME` on the backup host. If the cluster has been decommissioned, renamed or "
@@ -75,22 +77,24 @@ RPO_BREACHED = FindingKind(
     "rpo-breached",
     Severity.ERROR,
     "The latest backup is older than the RPO. The RPO is set by the cluster's backup policy (`tier` in backstay.toml).",
-    "run `backstay run --now --cluster NAME` on the backup host to take a backup or see the error",
+    "run `backstay run --now --cluster NAME` on the backup host to take a backup; if the backup fails, the command "
+    "prints the reason",
 )
 RTO_BREACHED = FindingKind(
     "rto-breached",
     Severity.ERROR,
     "The last drill (restore test) took longer than the RTO. The RTO is set by the cluster's backup policy (`tier` "
     "in backstay.toml).",
-    "run the drill on a faster machine or from a closer repository, or choose a tier with a longer RTO in backstay.toml",
+    "run the drill (restore test) on a faster machine or from a closer repository, or choose a `tier` with a longer "
+    "RTO in backstay.toml",
     Route(Alert.PROMISES, explained_by=(Alert.PROMISES,), is_in_storage=True),
 )
 RTO_UNMEASURED = FindingKind(
     "rto-unmeasured",
     Severity.WARNING,
-    "The restore time is unknown because no drill (restore test) has been recorded. With a built-in backup policy, "
-    "this finding is a note for the first three days and a warning after that. With a custom policy ([tiers.NAME] in "
-    "backstay.toml), it is always a warning.",
+    "The restore time is unknown because no drill (restore test) has been recorded. If you use a built-in backup "
+    "policy, this is reported as a note for the first three days and as a warning after that. If you use a custom "
+    "policy ([tiers.NAME] in backstay.toml), it is always reported as a warning.",
     _LET_MAINTAIN,
     Route(explained_by=(Alert.CHECKS,)),
 )
@@ -106,8 +110,8 @@ DRILL_FAILED = FindingKind(
     Severity.ERROR,
     "The last drill (restore test) from a repository failed. Automatic deletion of expired backups (`maintain = "
     "true` in backstay.toml) is paused in that repository until a drill passes.",
-    "repeat the drill with `backstay verify REPO --level drilled --identity FILE` to see the error. With `maintain = "
-    "true`, you can also repeat it by running `backstay run --now` on the backup host",
+    "repeat the drill (restore test) with `backstay verify REPO --level drilled --identity FILE` to see the error. "
+    "If `maintain = true` is set, you can also repeat it by running `backstay run --now` on the backup host",
     Route(explained_by=(Alert.CHECKS,)),
 )
 DELETION_OVERDUE = FindingKind(
@@ -120,8 +124,9 @@ DELETION_OVERDUE = FindingKind(
 BACKUP_LEFT_BEHIND = FindingKind(
     "backup-left-behind",
     Severity.NOTE,
-    "A host's last backup cannot expire because no later backup was compared with it to check for data loss. The "
-    "host was removed or has lost its state directory.",
+    "A host's last backup is being retained because it was never compared with a later backup. backstay uses this "
+    "comparison to detect data loss before it lets a backup expire. The comparison did not happen because the host "
+    "was removed or lost its state directory.",
     "if etcd has not lost any data since that backup, allow the backup to expire with `backstay hold remove REPO ID "
     "--reason TEXT`",
 )
@@ -136,13 +141,15 @@ NOTHING_SAVED = FindingKind(
     "nothing-saved",
     Severity.ERROR,
     "No backup of this cluster was found in any readable repository.",
-    "run `backstay run --now --cluster NAME` on the backup host to take a backup or see the error",
+    "run `backstay run --now --cluster NAME` on the backup host to take a backup; if the backup fails, the command "
+    "prints the reason",
 )
 COPY_BEHIND = FindingKind(
     "copy-behind",
     Severity.WARNING,
     "A repository is missing recent backups that exist in another repository.",
-    "run `backstay run --now --cluster NAME` on the backup host to upload a new backup to the repository or see the error",
+    "run `backstay run --now --cluster NAME` on the backup host to upload a new backup to the repository; if the "
+    "upload fails, the command prints the reason",
 )
 COPY_UNREACHABLE = FindingKind(
     "copy-unreachable",
@@ -154,9 +161,9 @@ COPY_UNREACHABLE = FindingKind(
 COPY_ELSEWHERE = FindingKind(
     "copy-elsewhere",
     Severity.NOTE,
-    "A repository directory does not exist on this machine, which does not back up the cluster. This is expected if "
-    "the repository is on another host's disk. The repository cannot be checked from here, but any problems recorded "
-    "by its host are shown.",
+    "A repository directory does not exist on this machine, which is not one of the cluster's backup hosts. This is "
+    "expected if the repository is on another host's local disk. backstay cannot check the repository from here, but "
+    "still shows any problems that the other host has recorded.",
     "to check this repository, run `backstay status` on a backup host",
 )
 COPY_TAMPERED = FindingKind(
@@ -171,25 +178,25 @@ COPY_TAMPERED = FindingKind(
 COPIES_MISSING = FindingKind(
     "copies-missing",
     Severity.WARNING,
-    "A recommended copy of the backups is missing or out of date. The 3-2-1 rule requires two copies in addition to "
-    "etcd itself, on different storage systems, with one of them off-site. backstay also recommends one copy in "
-    "object storage and one that can be read without backstay. This finding is only a note if at least two "
-    "repositories are up to date, or if only one is configured in backstay.toml.",
+    "A recommended copy of the backups is missing or out of date. The 3-2-1 rule calls for two backup copies on "
+    "different storage systems, one of them off-site. backstay also recommends keeping one copy in object storage "
+    "and one in a format that can be read without backstay. This warning is downgraded to a note if at least two "
+    "repositories are up to date, or if backstay.toml lists only one repository.",
     "add a repository with `backstay config add --to REPO`; if one is out of date, run `backstay run --now --cluster NAME`",
 )
 VERIFICATION_OLD = FindingKind(
     "verification-old",
     Severity.WARNING,
-    "A repository has not had any of its backups verified in the last 30 days.",
+    "None of the backups in a repository has been verified in the last 30 days.",
     "run `backstay verify REPO --all --identity FILE`, where FILE is a private key for the backups, then check the "
-    "log of `backstay run` to find out why they were not verified",
+    "log of `backstay run` to find out why the backups were not verified automatically",
     Route(explained_by=(Alert.CHECKS,)),
 )
 VERIFICATION_FAILED = FindingKind(
     "verification-failed",
     Severity.ERROR,
-    "A backup failed verification and has not passed since. It may not be restorable. Failed drills are reported "
-    "separately as `drill-failed`.",
+    "A backup failed verification and has not passed since. It may not be restorable. Failed drills (restore tests) "
+    "are reported separately as `drill-failed`.",
     "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason, where FILE is a private key "
     "for the backups. Restore only backups that pass verification. If files are corrupt, run `backstay repair REPO`",
     Route(explained_by=(Alert.CHECKS,)),
@@ -205,7 +212,7 @@ RUN_KILLED = FindingKind(
     "run-killed",
     Severity.WARNING,
     "A run on this host was killed before it finished.",
-    "unless this host was rebooted, check the log of the run; it may need more memory or a longer timeout",
+    "if the run was not interrupted by a reboot, check its log; backstay may need more memory or a longer timeout",
 )
 UNIT_FAILED = FindingKind(
     "unit-failed",
@@ -231,8 +238,9 @@ DEFRAGMENTATION_FAILED = FindingKind(
 DEFRAGMENTATION_SKIPPED = FindingKind(
     "defragmentation-skipped",
     Severity.WARNING,
-    "The scheduled defragmentation skipped a member. Either the member does not have enough disk space for a copy of "
-    "its database, or it is the only member and its disk space cannot be checked.",
+    "The scheduled defragmentation skipped a member. Defragmentation needs enough free disk space for a copy of the "
+    "database. Either the member does not have enough space, or backstay could not check the free space and the "
+    "cluster has no other members.",
     "make sure that the member has enough disk space for a copy of its database, then run `sudo backstay defragment` "
     "on this host",
     Route(alert=None),
@@ -259,16 +267,17 @@ CHANGES_UNSAVED = FindingKind(
     Severity.WARNING,
     "No etcd changes have been archived to any repository for an hour, although `keep_changes` is set. If the "
     "cluster were lost now, the changes from that period would be lost too.",
-    "run `backstay run --now --cluster NAME` to archive the changes or see the error. If scheduled runs are not "
-    "starting, run `sudo backstay deploy systemd --start`",
+    "run `backstay run --now --cluster NAME`, which archives the changes or reports why it cannot. If scheduled runs "
+    "are not starting, run `sudo backstay deploy systemd --start`",
     Route(Alert.ARCHIVE),
 )
 AUTH_UNSAVED = FindingKind(
     "auth-unsaved",
     Severity.NOTE,
-    "etcd's users, roles or passwords have changed since the last backup. The change archive does not contain them, so a "
-    "recovery would restore the previous ones. backstay takes a backup for such changes at most once an hour.",
-    "wait for that backup, or take it now with `backstay run --now --cluster NAME`",
+    "etcd's users, roles or passwords have changed since the last backup. These changes are not recorded in the "
+    "change archive, so a recovery would restore the previous users, roles and passwords. backstay takes an extra "
+    "backup after such a change, but at most once an hour.",
+    "wait for the next automatic backup, or take one now with `backstay run --now --cluster NAME`",
 )
 ARCHIVE_FAILING = FindingKind(
     "archive-failing",
@@ -303,7 +312,7 @@ POINTS_VANISHED = FindingKind(
     "points-vanished",
     Severity.WARNING,
     "The number of backups in the repository has dropped sharply since backstay last ran on this host.",
-    "unless the retention period was shortened, backups may have been deleted without authorisation; run `backstay "
+    "if you did not shorten the retention period, backups may have been deleted without authorisation; run `backstay "
     "list REPO --expired` and `backstay check REPO` immediately",
     Route(Alert.RETENTION),
 )
@@ -318,6 +327,7 @@ TIMER_SLOW = FindingKind(
     "timer-slow",
     Severity.NOTE,
     "The backup timer on this host does not run often enough, because it was generated by an earlier version or for "
-    "different settings. Backups may be late, and etcd may compact a deleted namespace before it is backed up.",
+    "different settings. Backups may be late. If a namespace is deleted between runs, etcd may compact its history "
+    "before backstay can back it up.",
     "run `sudo backstay deploy systemd --start`",
 )

@@ -74,16 +74,16 @@ MEMBER_BEHIND = FindingKind(
     Severity.WARNING,
     "The other members are running, but etcd on this host has stopped or keeps crashing. As a result, this member's "
     "data is out of date.",
-    "fix the problem shown in the `last end` row of the doctor output; if this member's data is corrupt, replace it "
-    "with a copy from the other members by running `sudo backstay recover --join URL`, where URL is the client URL "
-    "of a running member",
+    "fix the problem shown in the `last end` (last exit) row of the doctor output. If this member's data is corrupt, "
+    "replace it with a copy from the other members by running `sudo backstay recover --join URL`, where URL is the "
+    "client URL of a running member",
 )
 MEMBER_AHEAD = FindingKind(
     "member-ahead",
     Severity.ERROR,
-    "This member has acknowledged writes that are missing from the active members. Either their disks were wiped or "
-    "restored while this host was down, or the cluster was recovered without it. Starting this member could cause "
-    "Raft to mix the two histories.",
+    "This member has acknowledged writes that are missing from the active members. Either the other members' disks "
+    "were wiped or restored while this host was down, or the cluster was recovered without this member. If you start "
+    "it, Raft could mix the two diverged histories.",
     "do not start etcd on this host. Run `backstay recover` with --hosts, which shows each member's data and asks "
     "which to keep",
 )
@@ -158,8 +158,8 @@ MEMBER_DOUBLED = FindingKind(
     "has been replaced; upgrading to etcd 3.6 can also bring back a removed member. If one of the two is not "
     "running, the cluster tolerates fewer failures and new members may be unable to join.",
     "list the IDs of the running members with `sudo backstay ctl endpoint status --cluster -w table`. If only one of "
-    "the two is listed, save a snapshot and remove the other during a quiet period (etcd 3.6 may crash once when you "
-    "do). If both are listed, give one of them a different --name",
+    "the duplicate members is running, save a snapshot, then remove the stale member during a quiet period, because "
+    "the removal can crash etcd 3.6 once. If both are running, give one of them a different --name",
 )
 MEMBER_LIST_DAMAGED = FindingKind(
     "member-list-damaged",
@@ -276,7 +276,7 @@ NO_QUORUM = FindingKind(
     Severity.ERROR,
     "etcd is running but cannot serve writes or linearizable reads because it has no leader. To elect a leader, a "
     "majority of members must be running and able to reach each other.",
-    "start the other members first. Only if they cannot be brought back, create a new cluster from the best "
+    "try to start the other members first. If they are permanently lost, create a new cluster from the best "
     "remaining data; see `backstay recover --help` for an example with three hosts",
 )
 NO_LEADER = FindingKind(
@@ -312,10 +312,10 @@ MEMBERS_MOVED = FindingKind(
     "etcd is waiting for the other members at the addresses stored in its data, but --initial-cluster specifies "
     "different addresses. Either the addresses of all hosts have changed, or the data is left over from an earlier "
     "installation.",
-    "if you need the data, run `backstay recover --hosts LIST`. Without SSH, choose one host to create a new cluster "
-    "from its data, and run `sudo backstay recover --stand-by --for NAME` on every host, including that one, where "
-    "NAME is the etcd --name of the chosen host. This stops the control planes and prints the next steps. If the "
-    "data is left over from an earlier installation, give etcd an empty data directory on each host",
+    "if you need the data, run `backstay recover --hosts LIST`. If you cannot use SSH, choose the host whose data "
+    "the new cluster should use. Then run `sudo backstay recover --stand-by --for NAME` on every host, where NAME is "
+    "the etcd --name of the chosen host. This command stops the control plane and prints the next steps. If the data "
+    "is left over from an earlier installation, give etcd an empty data directory on each host instead",
 )
 NOT_HEALTHY = FindingKind(
     "not-healthy",
@@ -393,7 +393,7 @@ V2_REQUESTS = FindingKind(
     "v2-requests",
     Severity.ERROR,
     "etcd 3.6 cannot start because the WAL contains requests from the legacy v2 API (`detected disallowed v2 WAL`). "
-    "This happens even if the keys in those requests no longer exist.",
+    "This happens even if the v2 keys have since been deleted.",
     "roll back to etcd 3.5 and run it without --enable-v2 until every member has written a Raft snapshot (logged as "
     '"saved snapshot"; lower --snapshot-count to trigger one sooner). Then upgrade again',
 )

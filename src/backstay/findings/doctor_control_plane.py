@@ -62,8 +62,8 @@ BACKUP_OLD = FindingKind(
 BACKUP_FAILING = FindingKind(
     "backup-failing",
     Severity.WARNING,
-    "The last scheduled backup could not be saved to one of the repositories. `backstay status` reports this as "
-    "attempt-failed.",
+    "The last scheduled backup could not be saved to one of the repositories. `backstay status` reports the same "
+    "problem as `attempt-failed`.",
     "retry with `sudo backstay run --now`, which prints the reason if the backup fails again",
 )
 BACKUP_INVALID = FindingKind(
@@ -86,9 +86,9 @@ BACKUP_AHEAD = FindingKind(
 KEYS_GONE = FindingKind(
     "keys-gone",
     Severity.WARNING,
-    "The number of user keys has dropped by more than `max_key_loss` allows. The deletion may have been accidental "
-    "or planned. The last backup taken before it is placed on hold until you decide. `backstay status` reports this "
-    "as history-break.",
+    "The number of user keys has dropped by more than `max_key_loss` allows. In case the deletion was accidental, "
+    "the last backup taken before it is placed on hold (protected from expiry). `backstay status` reports the same "
+    "problem as `history-break`.",
     "list the missing objects with `sudo backstay kube lost`; if the deletion was intentional, run `backstay hold "
     "remove --reason TEXT`",
 )
@@ -101,8 +101,8 @@ BACKUP_FILES = FindingKind(
 BACKUPS_LOCKED = FindingKind(
     "backups-locked",
     Severity.NOTE,
-    "A --backups directory contains encrypted files for which doctor has no private key. These files could only be "
-    "checked against the SHA-256 checksum in their .json file, where one exists.",
+    "A --backups directory contains encrypted files for which doctor has no private key. doctor could only compare "
+    "each file with the SHA-256 checksum in its .json metadata file, if it has one.",
     "verify the files on a host that has the private key; for files encrypted with age, add --identity FILE",
 )
 ON_DATA_DISK = FindingKind(
@@ -143,9 +143,9 @@ MANIFEST_MISSING = FindingKind(
     Severity.ERROR,
     "The kubelet cannot start etcd because its static pod manifest is missing or invalid. Often the manifest was "
     "moved out of the kubelet's manifest directory to stop etcd, or was edited incorrectly.",
-    "move the manifest back or fix it. If the manifest no longer exists but the etcd data does, regenerate it with "
-    "`sudo kubeadm init phase etcd local`. If you created the cluster from a configuration file, add --config FILE; "
-    "without that option, the data must be in /var/lib/etcd",
+    "move the manifest back or fix it. If the manifest has been deleted but the etcd data still exists, regenerate "
+    "the manifest with `sudo kubeadm init phase etcd local`. If you created the cluster from a configuration file, "
+    "add --config FILE, because kubeadm otherwise assumes that the data is in /var/lib/etcd",
 )
 KUBELET_FAILS = FindingKind(
     "kubelet-fails",

@@ -82,8 +82,8 @@ RECOVERY_OPEN = FindingKind(
     Severity.ERROR,
     "A recovery was started on this host with `backstay recover` but has not finished. It may have moved manifests or data.",
     "to finish an interrupted recovery, run `sudo backstay recover --resume`. To undo it, or to finish an "
-    "interrupted rollback, run `sudo backstay recover --rollback`. If this host is on standby (--stand-by), continue "
-    "the recovery on the other hosts",
+    "interrupted rollback, run `sudo backstay recover --rollback`. If you stopped this host's control plane with "
+    "--stand-by, continue the recovery on the other hosts",
 )
 PKI_NOT_RESTORED = FindingKind(
     "pki-not-restored",
@@ -197,8 +197,8 @@ MEMORY_REFUSED = FindingKind(
 THREADS_REFUSED = FindingKind(
     "threads-refused",
     Severity.ERROR,
-    "etcd cannot create threads because the process limit for its unit, user or container is too low, or because an "
-    "old container runtime blocks the required system call.",
+    "etcd cannot create threads. Either the process limit for its unit, user or container is too low, or an old "
+    "container runtime is blocking the required system call.",
     "set TasksMax=infinity and LimitNPROC=infinity in the etcd unit and run `sudo systemctl daemon-reload`; for a "
     "container, increase its PID limit or update Docker and libseccomp",
 )

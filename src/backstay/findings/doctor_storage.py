@@ -14,8 +14,8 @@ LOG_EMPTY = FindingKind(
     Severity.ERROR,
     "etcd was interrupted during its first start, so its WAL does not contain a member list. As a result, etcd "
     "ignores --initial-cluster and never elects a leader. This member has never stored any keys.",
-    "move the `member/` subdirectory out of the data directory and restart etcd. `sudo backstay doctor` reports "
-    "whether --fix can do this for you, or whether there is a backup to recover from instead",
+    "move the `member/` subdirectory out of the data directory and restart etcd. Run `sudo backstay doctor` to find "
+    "out whether --fix can do this for you, and whether you should restore a backup instead",
 )
 DATA_ELSEWHERE = FindingKind(
     "data-elsewhere",
@@ -31,11 +31,11 @@ DATA_UNMOUNTED = FindingKind(
     Severity.ERROR,
     "The etcd data exists only inside the container because the manifest does not mount a host directory at "
     "--data-dir. If the container is deleted, this member will lose all of its data.",
-    "first run `sudo backstay snapshot save FILE`. If there are other members, keep this container running until "
-    "they have quorum without it. Then fix --data-dir or its volume mount in the manifest, which restarts etcd "
-    "without data. If a majority of members are still healthy, run `sudo backstay recover --join URL` with the "
-    "client URL of one of them. If this is the only member, run `sudo backstay recover --from FILE --cluster-name "
-    "MEMBER-NAME`",
+    "first save a snapshot with `sudo backstay snapshot save FILE`. If there are other members, keep this container "
+    "running until they have quorum without it. Then fix --data-dir or its volume mount in the manifest. This "
+    "restarts etcd with an empty data directory, so you must restore the data. If a majority of members are still "
+    "healthy, run `sudo backstay recover --join URL` with the client URL of one of them. If this is the only member, "
+    "run `sudo backstay recover --from FILE --cluster-name MEMBER-NAME`",
 )
 DATA_REMOVED = FindingKind(
     "data-removed",
@@ -43,12 +43,12 @@ DATA_REMOVED = FindingKind(
     "etcd is still running, but a file that it needs was deleted, moved or replaced. When etcd next starts, it will "
     "not find its current data. If the `member/snap` or `member/wal` directory is also missing, etcd will exit "
     "within 30 seconds.",
-    "do not stop or restart etcd yet. Immediately run `sudo backstay snapshot save FILE`; if that fails, copy the "
-    "database from the /proc path in the finding. If the files were moved within the same file system, move them "
-    "back and rerun doctor. Otherwise, if the other members have quorum, run `sudo backstay recover --join URL "
-    "--cluster-name MEMBER-NAME` with the client URL of one of them. If this is the only member, stop its clients "
-    "and save or copy the data again to capture their last writes. Then run `sudo backstay recover --from FILE "
-    "--cluster-name MEMBER-NAME`, adding --skip-hash-check for a copied database",
+    "do not stop or restart etcd yet. (1) Immediately run `sudo backstay snapshot save FILE`. If that fails, copy "
+    "the database from the /proc path shown in the finding. (2) If the files were moved within the same file system, "
+    "move them back and rerun doctor. (3) Otherwise, if the other members have quorum, run `sudo backstay recover "
+    "--join URL --cluster-name MEMBER-NAME` with the client URL of one of them. (4) If this is the only member, stop "
+    "its clients and repeat step 1 to capture their last writes. Then run `sudo backstay recover --from FILE "
+    "--cluster-name MEMBER-NAME`, adding --skip-hash-check if FILE is a copy of the database",
 )
 LOG_ELSEWHERE = FindingKind(
     "log-elsewhere",
@@ -131,8 +131,8 @@ BACKUP_DISK_LOW = FindingKind(
     "The backup disk does not have enough free space for two more backups, so upcoming backups may fail.",
     "free up space on this disk or keep fewer backups. If you use `snapshot rotate`, reduce its --keep period, as in "
     "`backstay snapshot rotate DIR --keep 14d`. That command needs space for one extra backup, because it saves the "
-    "new backup before deleting old ones. By default, it deletes only backups that it created and keeps the latest "
-    "three",
+    "new backup before deleting old ones. By default, it always keeps the latest three backups and does not delete "
+    "backups that it did not create",
 )
 FILE_SYSTEM_UNSUITABLE = FindingKind(
     "file-system-unsuitable",

@@ -2,13 +2,13 @@
 
 from backstay.errors.findings import FindingKind, Severity
 
-_OTHER_COPY = "use another copy of this file, or a different backup"
+_OTHER_COPY = "use an intact copy of this file, or a different backup"
 META_INVALID = FindingKind(
     "bbolt-meta-invalid",
     Severity.WARNING,
     "One of the two meta pages at the start of the database is corrupt. etcd and backstay fall back to the other "
     "one, which may describe a slightly older version of the database.",
-    "use another copy of the file if you have one; this problem alone does not prevent a restore",
+    "use an intact copy of the file if you have one; however, this problem alone does not prevent a restore",
 )
 FILE_TRUNCATED = FindingKind(
     "bbolt-truncated",
@@ -106,7 +106,7 @@ DIRECTORY_NO_DATABASE = FindingKind(
     "directory-no-database",
     Severity.WARNING,
     "The database `member/snap/db` is missing, but the WAL contains all the data. Because the directory does not "
-    "contain any raft snapshots (.snap files), etcd will rebuild the database from the WAL the next time it starts.",
+    "contain any Raft snapshots (.snap files), etcd will rebuild the database from the WAL the next time it starts.",
     "start etcd as usual; if you did not delete the database, find out who did",
 )
 DIRECTORY_DATABASE_LOST = FindingKind(
@@ -158,7 +158,7 @@ DIRECTORY_UNKNOWN_NAME = FindingKind(
 RAFT_SNAPSHOT_DAMAGED = FindingKind(
     "raft-snapshot-damaged",
     Severity.WARNING,
-    "A raft snapshot (.snap file) is corrupt. etcd 3.6 and earlier rename the file and fall back to an older "
+    "A Raft snapshot (.snap file) is corrupt. etcd 3.6 and earlier rename the file and fall back to an older "
     "snapshot or the full WAL; etcd 3.7 does not read .snap files.",
     "no action is needed if etcd starts. If it does not start and a majority of members are still healthy, run `sudo "
     "backstay recover --join URL` with the client URL of a healthy member. If no members are running, create a new "
@@ -167,8 +167,9 @@ RAFT_SNAPSHOT_DAMAGED = FindingKind(
 RAFT_SNAPSHOT_MISSING = FindingKind(
     "raft-snapshot-missing",
     Severity.WARNING,
-    "The WAL refers to raft snapshots, but all of their .snap files are missing or corrupt. etcd 3.6 and earlier can "
-    "then start only if the WAL is complete from the first entry; etcd 3.7 does not need these files.",
+    "The WAL refers to Raft snapshots, but all of their .snap files are missing or corrupt. Without these files, "
+    "etcd 3.6 and earlier need the complete WAL, from the first entry onwards, to start. etcd 3.7 does not need "
+    ".snap files.",
     "no action is needed if etcd starts. If it does not start and a majority of members are still healthy, run `sudo "
     "backstay recover --join URL` with the client URL of a healthy member. If no members are running, create a new "
     "cluster from this directory with `backstay snapshot restore DIR --data-dir NEW`",
@@ -203,11 +204,11 @@ REVISION_GAP = FindingKind(
 VERSION_GAP = FindingKind(
     "version-gap",
     Severity.WARNING,
-    "The version numbers of a key have gaps. No keys or values are lost, but if etcd starts from this file, it "
-    "assigns an incorrect version or create revision on the next put, and members can diverge. `backstay serve` "
-    "0.5.0 and earlier wrote such files after a compaction.",
+    "The version numbers of a key have gaps. No keys or values have been lost. However, if etcd starts from this "
+    "file, the next write to that key gets an incorrect version or create revision, which can cause members to "
+    "diverge. `backstay serve` 0.5.0 and earlier wrote such files after a compaction.",
     "do not use this file with etcd or etcdutl; restore it with `backstay snapshot restore FILE --data-dir NEW`, "
-    "which closes the gaps",
+    "which corrects the version numbers",
 )
 RECORD_UNUSUAL = FindingKind(
     "record-unusual",
@@ -235,10 +236,10 @@ TOMBSTONE_STRAY = FindingKind(
 DATABASE_BEHIND_SNAPSHOT = FindingKind(
     "database-behind-snapshot",
     Severity.ERROR,
-    "The database is missing writes that precede the latest raft snapshot. This can be caused by a power failure or "
-    "by replacing the database with an older copy. Because etcd replays the WAL only from the raft snapshot onwards, "
-    "it panics on every start (`failed to recover v3 backend from snapshot`), but the WAL may still contain the "
-    "missing writes.",
+    "The database is missing writes that precede the latest Raft snapshot. This can be caused by a power failure or "
+    "by replacing the database with an older copy. etcd replays only the WAL entries after that snapshot, so it "
+    "cannot fill the gap and panics on every start (`failed to recover v3 backend from snapshot`). The missing "
+    "writes may still be in the WAL.",
     "if a majority of members are still healthy, run `sudo backstay recover --join URL` with the client URL of a "
     "healthy member. If this is the only member, run `sudo backstay recover --from DIR`, which replays the writes "
     "from the WAL into the database. If several members have failed, see `backstay recover --help`. To write the "
@@ -256,7 +257,7 @@ LOG_TORN_TAIL = FindingKind(
     Severity.WARNING,
     "The last WAL record is incomplete, usually because the machine or etcd stopped while writing it. etcd removes "
     "the record the next time it starts. If other members committed this write, etcd receives it from them again.",
-    "no action is needed, unless the file was copied or modified manually, in which case use another copy",
+    "no action is normally needed. If the file was copied or modified manually, use an intact copy instead",
 )
 LOG_DAMAGED = FindingKind(
     "log-damaged",
@@ -300,12 +301,12 @@ LOG_METADATA_MISSING = FindingKind(
 LOG_STATE_MISSING = FindingKind(
     "log-state-missing",
     Severity.WARNING,
-    "The WAL does not contain the raft hard state, which records which entries were committed. No entries are "
+    "The WAL does not contain the Raft hard state, which records which entries were committed. No entries are "
     "missing, but etcd 3.6 and earlier never become ready with this WAL.",
     "if a majority of the other members are healthy, rejoin this member with `sudo backstay recover --join URL`. "
     "Otherwise, create a new single-member cluster from this directory with `sudo backstay snapshot restore DIR "
-    "--data-dir NEW`. If the old cluster had several members, add --adopt-log to keep the most recent writes, which "
-    "may never have been committed",
+    "--data-dir NEW`. If the old cluster had several members, add --adopt-log to keep the most recent writes, even "
+    "though the cluster may not have committed them",
 )
 LOG_SEGMENT_MISSING = FindingKind(
     "log-segment-missing",
@@ -326,7 +327,8 @@ LOG_SEGMENT_NAME = FindingKind(
 GAPS_LEFT = FindingKind(
     "version-gap-left",
     Severity.WARNING,
-    "The version numbers of a key have gaps that `backstay serve` has not closed. The embedded server serves the "
-    "data correctly, but etcd would store incorrect versions if it were started from this directory or its snapshots.",
+    "The version numbers of a key have gaps that `backstay serve` has not repaired. `backstay serve` still returns "
+    "the correct data, but etcd would store incorrect versions if you started it from this directory or from one of "
+    "its snapshots.",
     "before migrating to etcd, compact the database at its current revision and then run `backstay ctl defrag`",
 )

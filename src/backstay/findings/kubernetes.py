@@ -152,7 +152,7 @@ OTHER_NAME = FindingKind(
     "kube-other-name",
     Severity.ERROR,
     "An object's name differs from the name in its etcd key, so the value may have been copied from another key or "
-    "forged. Encryption at rest with aescbc or secretbox does not prevent values from being copied.",
+    "forged. This is possible even if the value is encrypted at rest with aescbc or secretbox.",
     "compare the object with an older backup and restore the correct version from that backup",
 )
 DAMAGED = FindingKind(

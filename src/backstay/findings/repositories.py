@@ -29,11 +29,11 @@ ARCHIVE_UNREAD = FindingKind(
     Severity.WARNING,
     "Part of the change archive was not verified because none of the specified private keys can decrypt it.",
     "add --identity FILE for each private key that you have. If the warning persists, the repository's `keys/` "
-    "directory may be incomplete; compare it with `keys/` in another copy of the repository and copy the missing "
-    "files from there",
+    "directory may be incomplete. Compare it with `keys/` in a replica of the repository, and copy any missing files "
+    "from there",
 )
 
-_OTHER = "restore a different backup or use another copy of the repository, then run `backstay repair REPO`"
+_OTHER = "restore a different backup or use a replica of the repository, then run `backstay repair REPO`"
 RUN_MISSING = FindingKind(
     "run-missing",
     Severity.ERROR,
@@ -90,8 +90,9 @@ ROW_BROKEN = FindingKind(
 MERGE_WRONG = FindingKind(
     "merge-wrong",
     Severity.ERROR,
-    "A merged data file is corrupt or differs from the original files, so it may be forged. Hosts merge the data "
-    "files of several backups to save space. backstay ignores this merged file and keeps the originals.",
+    "A merged data file is corrupt or differs from the original files, so it may be forged. Merged files are created "
+    "when a host combines the data files of several backups to save space. backstay ignores this merged file and "
+    "keeps the originals.",
     "find out which host merged the files. If its signing key may be compromised, revoke it with `backstay revoke "
     "REPO HOST --from BACKUP --root-key KIT`, where BACKUP is the first backup that you do not trust and KIT is the "
     "recovery kit",
@@ -141,8 +142,8 @@ STORE_KEEPS_OBJECTS = FindingKind(
     "These credentials do not have permission to delete objects. The small test object that backstay wrote remains "
     "in the storage, and expired backups must be deleted with different credentials.",
     "if this restriction is unintended, grant the credentials permission to delete objects. If it is meant to "
-    "protect the backups, also enable versioning or Object Lock, because an attacker with these credentials could "
-    "otherwise still overwrite the backups",
+    "protect the backups, also enable versioning or Object Lock. Without one of these, an attacker who has the "
+    "credentials can still overwrite the backups",
 )
 STORE_CLOCK_DIFFERS = FindingKind(
     "store-clock-differs",
@@ -175,8 +176,8 @@ STORE_EXPIRES_OBJECTS = FindingKind(
 STORE_KEEPS_VERSIONS = FindingKind(
     "store-keeps-versions",
     Severity.WARNING,
-    "Versioning is enabled on the bucket, so deleted backups use space until a lifecycle rule removes them. This "
-    "finding is only a note if backstay cannot read the bucket's lifecycle rules.",
+    "Versioning is enabled on the bucket, so deleted backups use space until a lifecycle rule removes them. If "
+    "backstay cannot read the bucket's lifecycle rules, it reports this as a note instead of a warning.",
     "add a lifecycle rule that removes noncurrent versions and expired delete markers",
 )
 

@@ -7,14 +7,14 @@ BUCKET_MISSING = FindingKind(
     Severity.WARNING,
     "The file is missing a bucket (a database table) that etcd 3.4 and later create on first start. etcd will create "
     "an empty bucket, but data may be missing.",
-    "find out which program wrote this file, or use another copy of it",
+    "find out which program wrote this file, or use an intact copy of the file",
 )
 NOT_ETCD = FindingKind(
     "not-an-etcd-store",
     Severity.ERROR,
     "The file is a bbolt database, but the `key` or `meta` bucket is missing. Either the file is corrupt or it was "
     "not written by etcd.",
-    "specify an etcd snapshot; if this file is supposed to be one, use another copy of it",
+    "specify an etcd snapshot; if this file is supposed to be a snapshot, look for an intact copy of it",
 )
 BUCKET_UNKNOWN = FindingKind(
     "bucket-unknown",
@@ -48,8 +48,8 @@ REACHABLE_FEW = FindingKind(
 COMPACTION_MARKERS = FindingKind(
     "compaction-markers-inverted",
     Severity.ERROR,
-    "The file records a finished compaction that was never scheduled. The file is corrupt.",
-    "use another copy of this file, or a different backup",
+    "The file is corrupt: its metadata shows a finished compaction that was never scheduled.",
+    "use an intact copy of this file, or a different backup",
 )
 COMPACTION_UNFINISHED = FindingKind(
     "compaction-unfinished",
@@ -63,21 +63,22 @@ COMPACTION_AHEAD = FindingKind(
     Severity.NOTE,
     "The compact revision is higher than the revision of the latest record. This happens when the most recent "
     "changes were deletions and compaction removed their records.",
-    "usually no action is needed, because etcd continues from the compact revision. If backstay also reports "
-    "`compaction-unfinished`, use this data only with a recent etcd patch release (3.4.32 or later for 3.4, 3.5.14 "
-    "or later for 3.5), because older releases continue from a lower revision",
+    "usually no action is needed, because etcd continues from the compact revision. However, if backstay also "
+    "reports `compaction-unfinished`, older etcd releases would continue from a lower revision. In that case, use "
+    "this data only with a recent patch release (3.4.32 or later for 3.4, 3.5.14 or later for 3.5)",
 )
 LEASE_MISSING = FindingKind(
     "lease-missing",
     Severity.WARNING,
     "Some keys are attached to a lease that does not exist, so they will never expire.",
-    "restore with `backstay snapshot restore FILE`, which, unlike the etcd tools, recreates the missing leases",
+    "restore with `backstay snapshot restore FILE`, which recreates the missing leases; etcdctl and etcdutl do not "
+    "recreate them",
 )
 CONF_STATE_STALE = FindingKind(
     "conf-state-stale",
     Severity.NOTE,
-    "The file contains two member lists, one maintained by etcd and one by raft. The raft list is from a previous "
-    "cluster, which is normal after a restore with the etcd tools.",
+    "The file contains two member lists, one maintained by etcd and one by Raft. The Raft list is from a previous "
+    "cluster, which is normal after a restore with etcdctl or etcdutl.",
     "no action is needed; etcd accepts this, and restoring with backstay writes new member lists",
 )
 LEARNER_STALE = FindingKind(
@@ -112,7 +113,7 @@ AUTH_ENABLED = FindingKind(
 CONSISTENT_INDEX_MISSING = FindingKind(
     "consistent-index-missing",
     Severity.WARNING,
-    "The file does not contain the consistent index (the last raft entry applied), so etcd would apply its WAL "
+    "The file does not contain the consistent index (the last Raft entry applied), so etcd would apply its WAL "
     "entries a second time.",
     "restore the file with `backstay snapshot restore FILE`, which writes a new index; do not copy the file into a data directory",
 )
@@ -128,8 +129,8 @@ RELEASE_SUSPECT = FindingKind(
     Severity.NOTE,
     "etcd 3.5.0 to 3.5.2 can lose writes on a member during a crash. This data loss cannot be detected by checking "
     "this file alone.",
-    "upgrade etcd. If the cluster is still running, check that all members have the same data before restoring this "
-    "file by running `sudo backstay doctor` on an etcd host",
+    "upgrade etcd. If the cluster is still running, run `sudo backstay doctor` on an etcd host before you restore "
+    "this file, to check that all members have the same data",
 )
 VALUES_SEALED = FindingKind(
     "values-sealed",
@@ -152,28 +153,30 @@ ENTRY_INVALID = FindingKind(
     "entry-invalid",
     Severity.ERROR,
     "A cluster metadata entry, such as a lease, member, alarm or user, cannot be decoded.",
-    "use another copy of this file; backstay will not restore this one",
+    "use an intact copy of this file, because backstay refuses to restore the corrupt one",
 )
 ENTRY_UNKNOWN = FindingKind(
     "entry-unknown",
     Severity.NOTE,
     "The `meta`, `auth` or `cluster` bucket contains an entry that etcd 3.7 and earlier do not recognise.",
-    "no action is needed if this file was written by a newer etcd or another tool; otherwise compare it with another copy",
+    "no action is needed if this file was written by a newer etcd or another tool; otherwise, compare it with a "
+    "different copy of the file",
 )
 
 DATABASE_MISSING = FindingKind(
     "database-missing",
     Severity.WARNING,
     "The data directory does not contain a database. The WAL is complete, so backstay rebuilt all data from it. etcd "
-    "can do the same only if the directory does not contain any raft snapshots; otherwise it refuses to start.",
+    "can also rebuild the database from the WAL, but it refuses to start if the directory contains any Raft "
+    "snapshots.",
     "create a new data directory from this one with `backstay snapshot restore DIR --data-dir NEW`, and find out why "
     "`member/snap/db` was deleted",
 )
 LOG_ENTRY_UNUSABLE = FindingKind(
     "log-entry-unusable",
     Severity.ERROR,
-    "backstay cannot apply a WAL entry because it cannot be decoded, contains an unknown request, or depends on a "
-    "record that is not in the database. etcd panics on such an entry. Subsequent entries were not read.",
+    "backstay cannot apply a WAL entry, so it did not read the entries after it. The entry cannot be decoded, "
+    "contains an unknown request, or depends on a record that is not in the database. etcd panics on such an entry.",
     "do not delete the directory. If a majority of members are still healthy, run `sudo backstay recover --join URL` "
     "with the client URL of a healthy member. Otherwise, restore the most recent valid snapshot into a new "
     "directory; you can check a snapshot with `backstay snapshot verify BACKUP`",
@@ -199,8 +202,8 @@ LOG_BEYOND_COMMIT = FindingKind(
 MEMBER_OUTVOTED = FindingKind(
     "member-outvoted",
     Severity.WARNING,
-    "One member's data is inconsistent with the other members. The last backup contains the data that the other "
-    "members agree on, not this member's data.",
+    "One member's data is inconsistent with the other members. The last backup is not affected, because it contains "
+    "the data that the other members agree on.",
     "run `sudo backstay doctor` on an etcd host; once the members are consistent again, take a new backup with "
     "`backstay run --now`",
 )
@@ -240,7 +243,7 @@ TRAILER_WRONG = FindingKind(
     "snapshot-trailer-wrong",
     Severity.ERROR,
     "The SHA-256 checksum at the end of the file does not match, so the file has been modified since it was saved.",
-    "use another copy of this snapshot",
+    "use an intact copy of this snapshot",
 )
 SIZE_ODD = FindingKind(
     "snapshot-size-odd",

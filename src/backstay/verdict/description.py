@@ -30,7 +30,7 @@ def describe(verdict: Verdict) -> str:
         case verdicts.Healthy():
             return "all members are serving the same data"
         case verdicts.Bootstrap() | verdicts.NeedsKey() | verdicts.NoSource():
-            return "the cluster's data is not being served by a majority of members"
+            return "fewer than a majority of members are serving the cluster's data"
         case _:
             assert_never(verdict)
 

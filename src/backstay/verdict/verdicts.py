@@ -36,7 +36,7 @@ class Conflict(Enum):
     MEMBERS_DIFFER = "the members have inconsistent data"
     MEMBER_AHEAD = "a member has writes that are missing from the running cluster"
     BREAK = "the running cluster has lost data"
-    SOURCES = "no single source contains all the data in the others"
+    SOURCES = "each available copy of the data may be missing writes that are in one of the others"
 
 
 @dataclass(frozen=True, slots=True)

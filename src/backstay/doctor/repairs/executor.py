@@ -168,8 +168,9 @@ class Executor:
             else "If the repair switched etcd to different data, then"
         )
         return (
-            f"etcd has stored {writes} since the repair. {condition} after the undo, etcd will no longer serve these "
-            f"writes or the rest of its current data, which will remain in {facts.data_dir}"
+            f"etcd has stored {writes} since the repair. {condition} undoing it will switch etcd back to its previous "
+            "data. etcd will then no longer serve the new writes or the rest of its current data, but the files will "
+            f"remain in {facts.data_dir}"
         )
 
     def last(self) -> RepairJournal:
@@ -230,7 +231,7 @@ class Executor:
             if waits_for_other_host(facts, diagnosis):
                 verdict, proof = (
                     RepairResult.APPLIED,
-                    "etcd is running and waiting for the other hosts to have valid certificates",
+                    "etcd is running, but is waiting for the certificates on the other hosts to be fixed",
                 )
             elif not facts.serves and isinstance(facts.log, Log) and (error := facts.log.error_since(began)):
                 proof += f"; last etcd error: {error}"
@@ -320,12 +321,9 @@ class Executor:
             )
             return RepairResult.REPAIRED, proof
         if after != before:
-            proof = (
-                f"the keys at revision {before.revision} differ from those before the repair ({after.keys} keys now, "
-                f"{before.keys} before)"
-            )
+            proof = f"the repair changed the keys at revision {before.revision} ({after.keys} keys now, {before.keys} before)"
             return RepairResult.UNDONE, proof
-        proof = f"etcd is accepting requests and has the same {counted(after.keys, 'key')} at revision {after.revision} as before"
+        proof = f"etcd is accepting requests, and its {counted(after.keys, 'key')} at revision {after.revision} did not change"
         return RepairResult.REPAIRED, proof
 
     def _wait_for_etcd(self, journal: RepairJournal) -> tuple[Facts, Diagnosis]:

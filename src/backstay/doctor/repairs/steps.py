@@ -549,8 +549,8 @@ class EncryptAgain(Step):
 
     def __str__(self) -> str:
         return (
-            "re-encrypt the objects for which the API server would pick the wrong key of the same name, using their "
-            "original key"
+            "re-encrypt the objects that the API server cannot decrypt because two encryption keys have the same "
+            "name (each object keeps its original key)"
         )
 
     def apply(self, machine: Machine) -> None:

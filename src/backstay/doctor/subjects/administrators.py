@@ -36,7 +36,8 @@ def locked_out(facts: Facts, proof: Finding) -> Advice:
         return Decision(task, suggest(READ_ONLY, "sudo kubeadm certs check-expiration"))
     if result.has_binding is None:
         return Decision(
-            f"using a kubeconfig in the system:masters group, recreate the role binding for the group in {ADMIN_CONF}"
+            f"recreate the role binding for the group in {ADMIN_CONF}, using a kubeconfig that belongs to the "
+            "system:masters group"
         )
     if result.has_binding:
         look = suggest(READ_ONLY, "sudo kubectl describe clusterrolebinding {} --kubeconfig {}", *_BINDING)

@@ -39,12 +39,13 @@ _ETCD_CHECK = "etcd"
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\\s*", re.DOTALL)
 _LATE = re.compile("context deadline exceeded|timed out")
 _REPAIR_THE_WAY = (
-    "fix whatever serves that address, such as HAProxy, kube-vip, a load balancer or a DNS record; if a certificate "
-    "is being rejected, renew it. Do not restore a backup"
+    "fix the load balancer (such as HAProxy or kube-vip) or DNS record for that address. If a certificate is being "
+    "rejected, renew it. Do not restore a backup"
 )
 _FIND_THE_SERVER = (
-    "run doctor again, because an API server reports not ready while etcd is stalled. If the result is the same, "
-    "that address points to another host; run doctor there. Do not restore a backup"
+    "run doctor again, because a brief etcd stall can make the API server report that it is not ready. If the result "
+    "is the same, kubectl is connecting to an API server on another host, so run doctor on that host. Do not restore "
+    "a backup"
 )
 
 
@@ -65,8 +66,8 @@ def readiness(facts: Facts) -> Iterator[Finding]:
         yield API_SERVER_NOT_READY.at("API server", server.why_kubectl_fails, remedy=task)
     elif server.ready in CLOSED and server.kubectl is None:
         why = (
-            f"it rejected doctor's request with HTTP status {server.ready}, and none of the kubeconfigs on this host "
-            "got a response"
+            f"it rejected doctor's request with HTTP status {server.ready}, and requests with this host's kubeconfig "
+            "files also failed"
         )
         remedy = advice("query it with your own credentials: `{}`", suggest(READ_ONLY, "kubectl get --raw /readyz"))
         found = CHECK_NOT_RUN.at("whether the API server is ready", why, remedy=remedy)
@@ -243,7 +244,7 @@ def _kubectl_reaches_a_server(facts: Facts) -> bool:
 
 def _summary_of_unreached(facts: Facts) -> str:
     if _kubectl_reaches_a_server(facts):
-        return "The API server on this host was ready, but the one that kubectl reached was not"
+        return "The API server on this host is ready, but kubectl reached an API server that is not ready"
     return "The API server is ready, but kubectl cannot reach it"
 
 

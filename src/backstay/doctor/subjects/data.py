@@ -73,7 +73,7 @@ _MOUNT_PATH = re.compile(r"""mountPath["']?: *["']?([^\s"',}]+)""")
 _STOP_FIRST = "to check the files, stop etcd and run `sudo backstay doctor` again"
 
 
-@check("database", "database and WAL of a member that is not accepting requests")
+@check("database", "the database and WAL, if the member is not accepting requests")
 def database(facts: Facts) -> Iterator[Finding]:
     """One finding for all damage of the database, and the findings about the log."""
     stored = facts.stored
@@ -164,8 +164,9 @@ def _advice_to_keep_container(facts: Facts) -> str:
         return ""
     first = f"Check {', '.join(missing)} and replace any member that has lost its data" if missing else "Add a member"
     return advice(
-        "do not restart or replace this container yet, because the other members may not have quorum without it. Run "
-        "`sudo backstay snapshot save FILE`. {}; give every new member a volume. Fix this container last",
+        "do not restart or replace this container yet, because the other members may not have quorum without it. "
+        "First run `sudo backstay snapshot save FILE`. {}, making sure that every new member stores its data on a "
+        "volume. Fix this container last",
         first,
     )
 

@@ -85,7 +85,7 @@ def key_missing(facts: Facts, proof: Finding) -> Advice:
     encrypt_again = [EncryptAgain(file, lost.etcd_prefix)] if lost.has_same_names else []
     if lost.shadowed:
         return Repair(
-            "re-encrypt the objects that the API server tries to decrypt with the wrong key", (*encrypt_again,)
+            "re-encrypt the objects for which the API server is using the wrong encryption key", (*encrypt_again,)
         )
     if lost.backup is None:
         return Decision(proof.remedy)

@@ -144,8 +144,9 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
         return recovery.restore(facts)
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))
     task = advice(
-        "this host is on standby. Run the --join command from the first recovered host's report or, if no other "
-        "hosts remain, run `{}`. To start etcd again as it was, run `sudo backstay recover --rollback`",
+        "this host is stopped and waiting to join a recovered cluster. Run the --join command that the recovery "
+        "printed on the first host. If all other hosts are lost, run `{}` instead. To cancel and restart etcd "
+        "unchanged, run `sudo backstay recover --rollback`",
         alone,
     )
     return Decision(task, suggest(OWN, "sudo backstay recover --look"))

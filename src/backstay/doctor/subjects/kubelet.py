@@ -122,8 +122,8 @@ def _without_manifest_and_data(facts: Facts) -> Decision:
     if facts.serving_peers:
         return Decision(advice("the other members have all the data, so {}", join))
     task = advice(
-        "if the cluster has other control-plane hosts, {}. Only if this is the sole control-plane host, run `{}` and "
-        "then rerun doctor. Keep the kubelet stopped until then, or etcd will create an empty cluster",
+        "if the cluster has other control-plane hosts, {}. If this is the only control-plane host, run `{}` instead, "
+        "then rerun doctor. Do not start the kubelet in between, or etcd will create an empty cluster",
         join,
         suggest(ROUTINE, "sudo systemctl stop kubelet && {}", _WRITE_MANIFEST),
     )

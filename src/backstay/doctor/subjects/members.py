@@ -55,7 +55,7 @@ _LISTED = re.compile(r"PeerURLs:\[([^\]]*)\][^}]*\} Attributes:\{Name:(\S*) Clie
 """A member in etcd's message `error validating peerURLs`: its addresses, and its name, which is empty until it has started."""
 
 
-@check("clusters", "whether the hosts form a single cluster, and would after a disk is wiped")
+@check("clusters", "whether the hosts form a single cluster, and whether a wiped disk could split it")
 def clusters(facts: Facts) -> Iterator[Finding]:
     """Compare the answers of all hosts, and judge what etcd's flags do on an empty disk."""
     own, etcd = facts.own_answer, facts.installation
@@ -244,7 +244,7 @@ def other_history(facts: Facts, proof: Finding) -> Advice:
     joining = _join_or_ask(facts, proof)
     if isinstance(joining, Command) and proof.code == CLUSTER_MISMATCH.code and (facts.revision or 0) > FIRST_REVISION:
         whole = suggest(OWN, "sudo backstay recover --from {}", facts.data_dir or "DIR")
-        why = "this moves this host's data aside; to revert the whole cluster to that data instead, run: {}"
+        why = "this command moves this host's data aside. To roll the whole cluster back to this host's data instead, run: {}"
         return joining.with_note(advice(why, whole))
     return joining
 
@@ -277,7 +277,10 @@ def _get_data(facts: Facts, proof: Finding) -> Advice:
             facts, proof, "set --initial-cluster to the cluster's member list", settings={MEMBERS: right}
         )
     if facts.is_new and proof.code == NOBODY_TO_JOIN.code:
-        task = f"start the members that have data; if none of this cluster's members has ever run, set --{STATE}=new on each host"
+        task = (
+            "start the members that have data; if this is a new cluster that has never been started, set "
+            f"--{STATE}=new on each host"
+        )
         return service.by_hand(facts, proof)._replace(task=task)
     return _join_or_ask(facts, proof) if proof.code == ALREADY_MEMBER.code else recovery.restore(facts)
 
@@ -354,7 +357,7 @@ def learner_waits(facts: Facts, proof: Finding) -> Advice:
 def learner_not_started(facts: Facts, proof: Finding) -> Advice:
     """Remove the learner, which has no data and no vote."""
     steps = tuple(RemoveLearner(learner.member_id, learner.peer_urls) for learner in _unstarted_learners(facts))
-    return Repair("remove the learner, unless its host is currently joining", steps)
+    return Repair("remove the learner (skip this repair if its host is still joining the cluster)", steps)
 
 
 def address_repair(facts: Facts) -> Repair | None:

@@ -91,9 +91,7 @@ def addresses(facts: Facts) -> Iterator[Finding]:
             evidence = f"{who} {other.pid} ({programs[other.pid]}) is using this port"
             yield PORT_TAKEN.at(f"{other.address}:{other.port}", evidence)
     if (old := _listener_of_old_process(facts)) is not None:
-        evidence = (
-            f"process {old.pid}, from an earlier start of this etcd, is still using this port and is not responding"
-        )
+        evidence = f"an earlier etcd process (PID {old.pid}) is still using this port and is not responding"
         yield PORT_TAKEN.at(f"{old.address}:{old.port}", evidence)
 
 

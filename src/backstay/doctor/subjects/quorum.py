@@ -211,7 +211,10 @@ def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
         )
     stored = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     if any(member.peer_urls == (DEFAULT_PEER_URL,) for member in stored if member.name) and not is_loopback(host):
-        why = f"the new member can never connect because this member is registered as {DEFAULT_PEER_URL}; all keys will be kept"
+        why = (
+            f"the new member cannot connect because this member's peer URL is {DEFAULT_PEER_URL}; the command below "
+            "keeps all keys"
+        )
         return recovery.continue_alone(facts, new, note=why)
     return Decision(
         f"{task}; or continue without it: `{recovery.continue_alone(facts, new)}`", service.doctor_on(host, facts)
@@ -223,8 +226,8 @@ def not_started(facts: Facts, proof: Finding) -> Advice:
     """The cluster serves, but tolerates one failure fewer than its list suggests."""
     name, host = next(iter(_unstarted(facts).items()))
     task = advice(
-        "{}start etcd on {}, following doctor's advice on that host. If the host is not going to join, run `sudo "
-        "backstay recover --leave {}`",
+        "{}run doctor on {} and follow its advice to start etcd. If that host is not going to join the cluster, "
+        "remove it with `sudo backstay recover --leave {}`",
         recovery.doctor_first(facts),
         host,
         name,
@@ -255,12 +258,11 @@ def unreachable(facts: Facts, proof: Finding) -> Advice:
     is_local = facts.options is not None and all(is_loopback(endpoint.host) for endpoint in facts.options.endpoints)
     if is_local and facts.repositories and facts.installation is None and facts.own_answer is None:
         if _has_lost_its_files(facts):
-            why = (
-                "this host has backups, but etcd and its certificates are missing, as they would be after a node reset"
-            )
+            why = "etcd and its certificates are missing, probably because the node was reset, but this host still has backups"
             return suggest(OWN, "sudo backstay recover", note=why)
         return Decision(
-            "start the etcd configured in backstay.toml as usual, then run doctor again to compare its data with the backups"
+            "start the etcd instance that is configured in backstay.toml, then run doctor again to compare its data "
+            "with the backups"
         )
     return _look_at_silent_member(facts) or Decision(
         "there is no response on the port that doctor tried; find out which port etcd is using",

@@ -115,8 +115,8 @@ def exceeded(facts: Facts, proof: Finding) -> Advice:
     is_compacted = bool(hashes) and all(hashed.compact_revision >= hashed.revision for hashed in hashes.values())
     if is_compacted and any(limit and in_use >= CRITICAL_SHARE * limit for _, _, in_use, limit in _sizes(facts)):
         task = (
-            "the current keys alone fill the database; increase --quota-backend-bytes or delete objects, then run "
-            "doctor again"
+            "compaction cannot free enough space because live keys fill the database; increase --quota-backend-bytes "
+            "or delete objects, then run doctor again"
         )
         return Decision(task, suggest(OWN, "sudo backstay keys live --sizes"))
     task = advice(
@@ -136,8 +136,8 @@ def _who_should_compact(facts: Facts) -> str:
     if (kept := facts.flags.get("auto-compaction-retention", "0")) != "0":
         return f"reduce --auto-compaction-retention (currently {kept}) or increase --quota-backend-bytes on each member"
     return (
-        "unless Kubernetes uses this etcd, it is never compacted and its database grows with every write; set "
-        "--auto-compaction-retention=1h on each member"
+        "automatic compaction is disabled, so the database grows with every write. If this etcd is not used by "
+        "Kubernetes, which compacts it, set --auto-compaction-retention=1h on each member"
     )
 
 

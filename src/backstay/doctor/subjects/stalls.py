@@ -58,9 +58,9 @@ _LOOKS = {
     Cause.NETWORK: suggest(READ_ONLY, "ss -tin"),
 }
 REMEDIES = {
-    Sign.RESTARTS: "find out what is stopping etcd: see the `supervisor` and `last end` rows of the doctor output",
-    Sign.OPEN_FILES: "restart the client that is holding so many connections open, or increase etcd's open file limit "
-    "(LimitNOFILE=); etcd stops accepting connections near that limit",
+    Sign.RESTARTS: "find out what is stopping etcd: check the `supervisor` and `last end` (last exit) rows of the doctor output",
+    Sign.OPEN_FILES: "restart the client that is holding too many connections open, or increase etcd's open file limit "
+    "(LimitNOFILE=), because etcd stops accepting connections when it approaches that limit",
 }
 """What helps against a symptom, whatever its cause."""
 

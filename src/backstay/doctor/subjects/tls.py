@@ -307,8 +307,9 @@ def _signed_again(facts: Facts, proof: Finding, broken: list[CertificateFile], *
     authority = next((found.authority for found in broken if found.authority is not None), None)
     if authority is not None and facts.server is None and facts.kind is not InstallationKind.OPENSHIFT:
         task = advice(
-            "the CA private key is not in the same directory as {}. Copy it there as {}, run `sudo backstay doctor "
-            "--fix` and delete the copy, or sign new certificates on the host that has the key",
+            "the CA private key is not in the same directory as {}. Temporarily copy the key to {}, run `sudo "
+            "backstay doctor --fix`, then delete the copy. Alternatively, sign new certificates on the host that has "
+            "the key",
             authority,
             authority.with_suffix(".key").name,
         )

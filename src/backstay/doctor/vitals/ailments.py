@@ -222,7 +222,8 @@ def _slow_network(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
         elsewhere = max(other.observation.read_seconds for other in others)
         if min(seen.reads) >= max(seen.read_seconds / 2, _CONTRAST * elsewhere):
             evidence = (
-                f"it responds immediately but takes {seen.read_seconds:.1f} s to query the leader, unlike the others"
+                f"it responds immediately but needs {seen.read_seconds:.1f} s to query the leader, far longer than "
+                "the other members"
             )
             return Ailment(cause=Cause.NETWORK, member=member, evidence=evidence, course=Course.OBSERVED)
     own = [_slow_round_trips(*link) for other in others for link in ((member, other), (other, member))]
@@ -232,7 +233,7 @@ def _slow_network(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
     course = course_of_events(member.events(EventKind.SLOW_REQUEST), member.now, members)
     if member.reads_slowly:
         course = max(course, Course.JUST_NOW)
-    evidence = f"{sum(own)} round trips to and from it took over 0.2 s, while the links between the other members were not affected"
+    evidence = f"{sum(own)} round trips to or from this member took over 0.2 s; links between the other members were not affected"
     return Ailment(cause=Cause.NETWORK, member=member, evidence=evidence, course=course)
 
 

@@ -45,7 +45,8 @@ def stop_advice(pids: list[int], *, has_lost_files: bool) -> Sentence:
     if not has_lost_files:
         return stop
     return advice(
-        "the etcd files have been deleted, so first back up the data that the running process still holds with "
-        "`backstay run --now` (or `backstay snapshot save` if there is no backstay.toml). Only then {}",
+        "the etcd files have been deleted, so only the running process still has the data. Back it up first with "
+        "`backstay run --now` (or `backstay snapshot save` if there is no backstay.toml). After the backup succeeds, "
+        "{}",
         stop,
     )
