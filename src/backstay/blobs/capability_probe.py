@@ -130,7 +130,9 @@ def _refuses(store: BlobStore, name: str, first: bytes, second: bytes, found: li
     if now_there not in (first, second):
         found.append(
             STORE_READS_WRONG.at(
-                store.location, f"backstay wrote `{name}` twice, but the content read back matches neither write"
+                store.location,
+                f"backstay wrote the test object `{name}` twice, but the storage backend returned content that "
+                "does not match either write",
             )
         )
     else:
@@ -184,7 +186,7 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
         found.append(
             STORE_LOCK_FORGOTTEN.at(
                 store.location,
-                f"`{name}` was locked until {until:%H:%M:%S} UTC, but the storage backend allowed it to be deleted earlier",
+                f"the storage backend allowed `{name}` to be deleted even though it was locked until {until:%H:%M:%S} UTC",
             )
         )
         store.put(name, b"again", create_only=False)

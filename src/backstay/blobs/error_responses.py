@@ -182,14 +182,15 @@ _CERTIFICATES = {
 _DESPITE_AUTHORITY = {
     "UnknownIssuer": (
         "the server certificate is not signed by any CA in the specified file",
-        "specify the certificate of the CA that signed it; if that is an intermediate CA, the server must also send "
-        "the intermediate certificate",
+        "specify the certificate of the CA that signed the server certificate; if it was signed by an intermediate "
+        "CA, the server must also send the intermediate certificate",
     ),
     "CaUsedAsEndEntity": (
-        "the server certificate is self-signed, and no certificate in the specified file lists this host as a "
-        "Subject Alternative Name",
-        "specify the server certificate itself and use one of its names in the endpoint. If it only has a CN, "
-        "regenerate it with `openssl req -x509 -addext subjectAltName=DNS:NAME,IP:ADDRESS`",
+        "the server certificate is self-signed, and the specified CA file does not contain a certificate that lists "
+        "this host as a Subject Alternative Name",
+        "use the server certificate as the CA file, and set the endpoint to a name that the certificate lists. If "
+        "the certificate only has a common name (CN), regenerate it with `openssl req -x509 -addext "
+        "subjectAltName=DNS:NAME,IP:ADDRESS`",
     ),
 }
 

@@ -82,7 +82,8 @@ def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
     place, is_of_borg, backup = text.partition("::")
     if is_of_borg and not place:
         raise invalid(
-            "the repository before `::` is missing, and backstay names backups automatically",
+            "there is no repository path before `::`; a backup name is not needed, because backstay names backups "
+            "automatically",
             "specify only the repository, for example /mnt/backups",
         )
     if is_of_borg and place and backup:

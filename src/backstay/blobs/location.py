@@ -207,7 +207,7 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
         encryption == "AES256" and "sse-key" in parameters
     ):
         raise invalid(
-            "`sse` must be `AES256`, `aws:kms` or `aws:kms:dsse`; `sse-key` can only be used with the last two"
+            "`sse` must be `AES256`, `aws:kms` or `aws:kms:dsse`, and `sse-key` requires `aws:kms` or `aws:kms:dsse`"
         )
     checksum = parameters.get("checksum", "sha256").upper()
     if checksum not in ("SHA256", "NONE"):

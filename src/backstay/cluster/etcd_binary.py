@@ -21,8 +21,9 @@ _LOG_BYTES, _LOG_LINES, _LOG_CHARACTERS = 65_536, 20, 4000
 """`log_tail` reads this many bytes from the end of a log, and returns at most this many lines and characters."""
 
 HOW_TO_GET_ETCD = (
-    "download a release from https://github.com/etcd-io/etcd/releases or install the etcd-server package (except on "
-    "a machine used for labs), then put the binary on the PATH or specify it with --etcd FILE"
+    "download a release from https://github.com/etcd-io/etcd/releases, then put the binary on the PATH or specify it "
+    "with --etcd FILE. You can also install the etcd-server package, but `backstay lab` will then refuse to run on "
+    "this machine"
 )
 
 _WRAPPER = re.compile(
@@ -60,7 +61,7 @@ def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -
             raise errors.EtcdProgramMissing(
                 f"`{named}` is not an etcd binary that can run on this machine",
                 where=str(named),
-                why="it is a wrapper script that starts a container or starts etcd with its own settings"
+                why="it is a wrapper script that runs etcd in a container or with preset options"
                 if _is_wrapper(named)
                 else "",
             )

@@ -88,6 +88,9 @@ def _home_of(key: str, keys: Mapping[str, Collection[str]]) -> str:
     if key in keys[""] and key not in keys:
         return "move the key to the top of the file, before the first table header"
     if key in keys["tiers"]:
-        return f'set {key} = ... in a [tiers.own] table with like = "production", and set tier = "own" for the cluster'
+        return (
+            f'define a custom tier: add a [tiers.own] table with like = "production" and {key} = ..., then set tier = '
+            '"own" for the cluster'
+        )
     table = next((section for section in ("repositories", "clusters") if key in keys[section]), "")
     return f"move the key into a [{table}.NAME] table" if table else ""

@@ -96,6 +96,6 @@ def unkept_changes(cluster: Cluster) -> str:
     if cluster.keep_changes is None or cluster.tier.archived_for is not None:
         return ""
     return (
-        f"plain files do not support change archiving, so up to {cluster.tier.rpo} of changes are at risk; "
-        "`keep_changes` requires a repository"
+        f"plain backup files do not support continuous archiving, so you could lose up to {cluster.tier.rpo} of "
+        "changes; to use `keep_changes`, back up to a repository"
     )

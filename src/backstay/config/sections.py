@@ -89,7 +89,7 @@ class DocumentReader:
     def tier(self, path: KeyPath, table: Mapping[str, Any]) -> Tier | None:
         name = path[-1]
         if name in BUILT_IN:
-            hint = f'rename the tier to own-{name} and set like = "{name}" in it'
+            hint = f'rename the tier to own-{name} and add like = "{name}" to inherit the built-in settings'
             self.note(path, Wrong(f"`{name}` is a built-in tier and cannot be modified", "a different name", hint))
             return None
         required = required_keys(table)
@@ -140,7 +140,9 @@ class DocumentReader:
         first: dict[tuple[object, ...], str] = {}
         for name, entry in repositories.items():
             if entry is not None and (other := first.setdefault(location_key(entry.location), name)) != name:
-                problem = f"repository `{other}` has the same location, so the two do not provide separate copies"
+                problem = (
+                    f"repository `{other}` has the same location, so the second repository does not add redundancy"
+                )
                 hint = f"remove one of the two repositories, or give `{name}` a different location"
                 self.note(
                     ("repositories", name, "location"), Wrong(problem, "a different location for each repository", hint)
@@ -196,7 +198,8 @@ class DocumentReader:
         whole = [repository_entry for repository_entry in known if repository_entry.form is Form.REPOSITORY]
         if whole and all(repository_entry.keeps(tier).length < tier.keep.length for repository_entry in whole):
             problem = (
-                f"tier `{tier.name}` retains backups for {tier.keep}, but all of these repositories delete them sooner"
+                f"tier `{tier.name}` requires backups to be kept for {tier.keep}, but all of the cluster's "
+                "repositories have a shorter retention period"
             )
             hint = f'in one of these repositories, remove `keep` or set keep = "{tier.keep}"'
             self.note((*path, "repositories"), Wrong(problem, f"a repository that keeps backups for {tier.keep}", hint))
@@ -209,8 +212,8 @@ class DocumentReader:
                 self.note((*path, "repositories"), Wrong(problem, f"a retention period of at least {tier.every}", hint))
             if entry.requires_copy and len(whole) == 1:
                 problem = (
-                    f"`{entry.name}` deletes only backups that also exist in a second repository, but this cluster "
-                    "does not have one"
+                    f"`{entry.name}` is configured to delete a backup only if it also exists in a second repository, "
+                    "but this cluster does not have a second repository"
                 )
                 hint = f"add a second repository to the cluster, or remove `requires_copy` from [repositories.{entry.name}]"
                 self.note((*path, "repositories"), Wrong(problem, "a second repository", hint))

@@ -102,9 +102,7 @@ def period(value: object) -> Period:
         return Period.parse(written)
     except ValueError as problem:
         if every := interval_of(written):
-            hint = (
-                f'use "{every}"; to back up at fixed times, set schedule = "0 2 * * *" in the tier instead of `every`'
-            )
+            hint = f'use "{every}". To back up at fixed times instead, replace `every` with schedule = "0 2 * * *" in the tier'
             raise Wrong(f"{shown(written)} is a schedule, not a duration", _PERIOD, hint) from None
         if written.strip().lower() in _ENDLESS:
             raise Wrong(
@@ -508,8 +506,8 @@ def tier(value: object, known: Collection[str]) -> str:
         if nearest(written, known):
             raise
         hint = (
-            'use "production" for hourly backups, or define a tier with this name in a [tiers.NAME] table with like '
-            '= "production"'
+            'use "production" for hourly backups, or define this tier in a [tiers.NAME] table, where like = '
+            '"production" provides the defaults'
         )
         raise Wrong(wrong.problem, wrong.expected, hint) from None
 

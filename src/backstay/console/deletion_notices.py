@@ -49,8 +49,8 @@ def archived_deletions(
         if status is None or status.archived is None or not last.is_running:
             return []
         details = (
-            "This page compares two points in time. A search also finds objects that were created and deleted "
-            "between them, or deleted earlier."
+            "This page only compares two points in time. Search the backups to also find objects that were deleted "
+            "earlier, or that existed only between those two times."
         )
         between = {"from": first.name, "to": LIVE, "ns": visit.given("ns"), "search": "1"}
         return [
@@ -72,7 +72,7 @@ def archived_deletions(
     if incident.undone:
         notices.append(_notice_of_undone(visit, incident))
     elif not incident.missing and visit.named(incident.before) != first:
-        visit.remark("The search of all retained backups found no deleted objects that are still missing.")
+        visit.remark("All retained backups were searched, and no objects are currently missing.")
     return notices
 
 
@@ -90,8 +90,8 @@ def _notice_of_undone(visit: Visit, incident: Incident) -> Notice:
 def _notice_of_objects(visit: Visit, lost: LostObjects, present: Moment) -> Notice:
     return Notice(
         title=f"Deleted: {summary(lost.objects)}",
-        details="This command restores the last saved state before the deletion.",
-        steps=[("Restore", named_back(visit, naming(lost.objects), Moment(lost.at)))],
+        details="This command restores the objects as they were last saved before the deletion.",
+        steps=[("To restore", named_back(visit, naming(lost.objects), Moment(lost.at)))],
         between={"from": lost.at, "to": present.name},
         tone=Tone.WARNING,
     )
@@ -126,7 +126,7 @@ def deletion_notice(site: Site, dataset: Dataset, listed: ListedDeletion, now: d
     return Notice(
         title=f"Deleted: {listed.what}",
         details=f"It was {'deleted ' if deletion.time else ''}{listed.when(now)}. {listed.details(now)}",
-        steps=[("Restore", command)],
+        steps=[("To restore", command)],
         between=between,
         tone=Tone.WARNING,
     )

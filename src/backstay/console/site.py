@@ -419,7 +419,7 @@ def _with_configured_etcd(sources: Sources, running: Dataset) -> Sources:
 
 
 def _remember_elsewhere(dataset: Dataset, source: str, backups: Sequence[Backup]) -> None:
-    """Only its id tells a backup from the one of the same time in another copy."""
+    """Only its id tells a backup from one taken at the same time in another repository."""
     dataset.elsewhere.update({backup.id: (source, replace(backup, at=backup.id)) for backup in backups})
 
 

@@ -108,7 +108,7 @@ def _ssh_identity(content: bytes, where: str) -> Any:
     except ValueError, UnsupportedAlgorithm, pyrage.IdentityError:
         pass
     step = (
-        "copy the key file, remove the passphrase from the copy with the -p option of ssh-keygen, and specify the copy"
+        "make a copy of the key file, remove its passphrase with the -p option of ssh-keygen, and use the copy instead"
         if "pass" in why or "crypt" in why
         else ""
     )

@@ -209,7 +209,8 @@ class SealReader:
         key, prefix, commitment = _derive(epoch, header.salt, repository, header.kind)
         if not hmac.compare_digest(commitment, header.commitment) or prefix != header.prefix:
             raise damaged(
-                where, "its encryption key does not match, so either the object or the stored key has been modified"
+                where,
+                "the encryption key does not match the object, so either the object or the stored key has been modified",
             )
         self._opener = _Sealer(header.suite, key, prefix, header.image)
         self._where = where

@@ -110,6 +110,6 @@ def _grant_memory(target: Path | int, size: int, *, can_wait: bool) -> None:
     if available and size > granted:  # 0 means unknown
         raise RoomRefusedError(
             errno.ENOSPC,
-            f"the file system is memory-backed ({mount.file_system}); {size_text(size)} is required, but only "
-            f"{size_text(max(0, granted))} of the available {size_text(available)} can be used",
+            f"the file system is memory-backed ({mount.file_system}), so backstay can use only "
+            f"{size_text(max(0, granted))} of the available {size_text(available)}, but {size_text(size)} is required",
         )

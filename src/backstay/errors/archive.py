@@ -34,9 +34,8 @@ class ArchiveStopped(BackstayError):
         code="archive-stopped",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.YOU,
-        meaning="backstay could not archive some changes from etcd, so the change archive may have a gap. "
-        "Point-in-time recovery is not possible within the gap. Archiving resumes after a new backup, which backstay "
-        "takes automatically.",
+        meaning="backstay failed to archive some changes from etcd, so there may be a gap during which point-in-time "
+        "recovery is not possible. backstay will automatically take a new backup and then resume archiving.",
         next_step="wait while backstay retries the backup; if this message recurs, run `backstay backup REPO` on "
         "this host to see the error",
         retryable=True,

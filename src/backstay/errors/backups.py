@@ -56,7 +56,7 @@ class BackupUnpackable(BackstayError):
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.YOU,
         meaning="The backup cannot be decompressed because it is truncated, is corrupt or exceeds the size limit.",
-        next_step="use another copy of this backup, or a different backup",
+        next_step="use the same backup from a different destination, or use a different backup",
     )
 
 

@@ -252,7 +252,7 @@ class CompactionRefused(BackstayError):
         exit_status=ExitStatus.REFUSED,
         side=Side.CLUSTER,
         meaning="backstay did not compact etcd because it could not save the latest changes to any repository. "
-        "Compaction would have permanently removed overwritten and deleted values.",
+        "Compacting now would have permanently discarded old values that have not been backed up.",
         next_step="make sure that a repository is available and run the command again; to compact without saving "
         "these changes, add --allow-unsaved",
     )
@@ -274,8 +274,8 @@ class DefragmentUnfinished(BackstayError):
         code="defragment-unfinished",
         exit_status=ExitStatus.TRANSIENT,
         side=Side.CLUSTER,
-        meaning="A member has not responded since it was asked to defragment its database. Defragmentation may still "
-        "be in progress.",
+        meaning="An etcd member stopped responding after backstay requested a defragmentation. The defragmentation "
+        "may still be in progress.",
         next_step="wait until the member responds to `backstay ctl endpoint status`, then run the same command again",
     )
 

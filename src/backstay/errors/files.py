@@ -13,8 +13,8 @@ class FormatInvalid(BackstayError):
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
         meaning="The file is corrupt, truncated, or not of the type that the command expects.",
-        next_step="use another copy of the file. If it is a snapshot, run `backstay snapshot verify FILE` to locate "
-        "the corruption and `backstay snapshot salvage FILE --to NEW` to recover the readable data",
+        next_step="use a different copy of the file. If it is a snapshot, run `backstay snapshot verify FILE` to "
+        "locate the corruption and `backstay snapshot salvage FILE --to NEW` to recover the readable data",
     )
 
 
@@ -48,7 +48,8 @@ class TrailerMismatch(BackstayError):
         side=Side.STORAGE,
         meaning="The SHA-256 checksum at the end of the snapshot does not match its contents, so the file was "
         "modified after it was saved.",
-        next_step="use another copy of this snapshot; restoring with `--skip-hash-check` would also restore the corrupt data",
+        next_step="use a different copy of this snapshot. Do not use `--skip-hash-check`, because it would restore "
+        "the corrupt data",
     )
 
 
@@ -72,13 +73,13 @@ class DirectoryInconsistent(BackstayError):
         side=Side.STORAGE,
         meaning="The database and the WAL in the data directory are inconsistent. For example, the database is newer "
         "than the WAL.",
-        next_step="the fix depends on the state of the cluster. (1) If a majority of members are still healthy, run "
-        "`sudo backstay recover --join URL` with the client URL of a healthy member. (2) If a multi-member cluster "
-        "has permanently lost quorum, create a new cluster from the best remaining data; see `backstay recover "
-        "--help` for a three-host example. (3) If this is a single-member cluster, build a new data directory NEW "
-        "from the database in the broken directory with `sudo backstay snapshot restore DIR/member/snap/db "
-        "--skip-hash-check --data-dir NEW`, adding this member's --name, --initial-cluster and "
-        "--initial-advertise-peer-urls. Then start etcd with NEW as its data directory",
+        next_step="choose the case that applies. (1) If a majority of members are still healthy, run `sudo backstay "
+        "recover --join URL` with the client URL of a healthy member. (2) If a multi-member cluster has permanently "
+        "lost quorum, create a new cluster from the best remaining data; see `backstay recover --help` for a "
+        "three-host example. (3) If this is a single-member cluster, restore its database into a new data directory "
+        "with `sudo backstay snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`, adding this "
+        "member's --name, --initial-cluster and --initial-advertise-peer-urls. Then start etcd with NEW as its data "
+        "directory",
     )
 
 
@@ -87,8 +88,9 @@ class RollForwardUnproven(BackstayError):
         code="roll-forward-unproven",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="--roll-forward replays later writes from the etcd WAL on top of a backup. backstay cannot verify "
-        "that this WAL continues from this backup, so the result could mix data from two clusters.",
+        meaning="--roll-forward replays later writes from the etcd WAL on top of a backup. backstay could not verify "
+        "that the WAL and the backup belong to the same cluster history, so replaying the WAL could mix data from "
+        "two clusters.",
         next_step="try a newer backup, or restore the backup without --roll-forward",
     )
 
@@ -304,7 +306,7 @@ class OtherDatabase(FormatError):
 
 
 class NoSnapshot(FormatInvalid):
-    """A file that is not a snapshot of etcd at all, so another copy of it does not help."""
+    """A file that is not a snapshot of etcd at all, so a different copy would not help."""
 
     def __init__(self, what: str, *, where: str, why: str = "", next_step: str = "") -> None:
         super().__init__(what, where=where, why=why, next_step=next_step or "specify an etcd snapshot")

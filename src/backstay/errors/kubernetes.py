@@ -19,8 +19,8 @@ class EncryptionKeysLost(BackstayError):
         code="encryption-keys-lost",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The EncryptionConfiguration that backstay would write is missing keys that were used to encrypt "
-        "stored objects. The API server would be unable to read those objects.",
+        meaning="The EncryptionConfiguration that backstay was asked to generate would be missing keys that are "
+        "still in use, so the API server would be unable to decrypt some stored objects.",
         next_step="pass the API server's current file with --encryption-config so that backstay can copy its keys "
         "into the new file",
     )
@@ -114,8 +114,9 @@ class OtherCluster(BackstayError):
         side=Side.YOU,
         meaning="The backup was taken from a different cluster: its kube-system namespace has a different UID. The "
         "Service IP addresses and PersistentVolumes in the backup belong to that cluster.",
-        next_step="select the correct cluster with --context, or add --into-other-cluster to restore the objects "
-        "without their Service IP addresses; PersistentVolumes are then skipped unless you also add --with-volumes",
+        next_step="select the correct cluster with --context. If you intend to restore into a different cluster, add "
+        "--into-other-cluster, which omits the Service IP addresses and skips PersistentVolumes. To restore the "
+        "PersistentVolumes as well, also add --with-volumes",
     )
 
 
@@ -126,8 +127,8 @@ class NamespaceEnding(BackstayError):
         side=Side.CLUSTER,
         meaning="The namespace is still terminating, and the API server rejects new objects in it until the deletion "
         "is complete.",
-        next_step="run the command again; the plan lists the finalizers that are blocking the namespace, and "
-        "--replace removes them",
+        next_step="run the command again to see which finalizers are blocking the deletion of the namespace; to "
+        "remove those finalizers, add --replace",
         retryable=True,
     )
 
@@ -137,8 +138,9 @@ class PatchInvalid(BackstayError):
         code="patch-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The --patch file cannot be read, or one of its patches does not match any object, cannot be "
-        "applied, or produces an object that the API server rejects. No changes were made.",
+        meaning="The --patch file could not be applied, so no changes were made. Possible causes are an unreadable "
+        "file, a patch that does not match any object or fails to apply, or a patched object that the API server "
+        "rejects.",
         next_step="fix the file. It uses the same format as `patches` in kustomize: a list of entries with `target` "
         "and `patch` fields",
     )
@@ -161,8 +163,8 @@ class RestoreRefused(BackstayError):
         code="restore-refused",
         exit_status=ExitStatus.WARNINGS,
         side=Side.CLUSTER,
-        meaning="Some objects cannot be restored unchanged, because the API server rejects them or they cannot be "
-        "read. The restore continued with the remaining objects.",
+        meaning="Some objects could not be restored as they are, because the API server rejected them or backstay "
+        "could not read them. The restore continued with the remaining objects.",
         next_step="if an object is encrypted, add --encryption-config. Otherwise, modify the rejected fields with "
         "--patch FILE or skip the object with --exclude TYPE/NAME",
     )

@@ -33,13 +33,13 @@ class SourceUnclear(BackstayError):
         code="source-unclear",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="`backstay recover` found several sources that each contain data missing from the others, because "
-        "etcd was wiped or restored, or many keys were deleted. backstay does not choose between them automatically, "
-        "even with --yes. `recover` also stops if it cannot determine whether to restore the backed-up CA or keep "
-        "the current one. Similarly, `kube restore` stops if the restore point is ambiguous, and `restore` stops if "
-        "two clusters have the same name.",
-        next_step="specify the source with `backstay recover --from SOURCE`; to compare two sources, run `backstay "
-        "kube diff A B`",
+        meaning="backstay needs you to choose which data to use, and does not choose automatically even with --yes. "
+        "Usually, `backstay recover` has found several backups or data directories that each contain data missing "
+        "from the others, because etcd was wiped or restored or many keys were deleted. This error also occurs when "
+        "`recover` cannot decide between the backed-up CA and the current CA, when the restore point for `kube "
+        "restore` is ambiguous, or when `restore` finds two clusters with the same name.",
+        next_step="specify the backup or data directory to recover from with `backstay recover --from SOURCE`; to "
+        "compare two candidates, run `backstay kube diff A B`",
     )
 
 
@@ -48,7 +48,8 @@ class ClusterHealthy(BackstayError):
         code="cluster-healthy",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The cluster is healthy, and a recovery could replace its current data with older data.",
+        meaning="backstay did not start the recovery because the cluster is healthy, and recovering it could "
+        "overwrite current data with older data.",
         next_step="to replace the data anyway, add --cluster-name NAME, where NAME is the etcd member name (--name) "
         "on this host",
     )
@@ -80,8 +81,8 @@ class RecoveryOvertaken(BackstayError):
         code="recovery-overtaken",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="Since the plan was created, another recovery has started on this host or the etcd data has changed. "
-        "Because the plan is out of date, backstay did not replace the data.",
+        meaning="backstay did not replace the etcd data because the recovery plan is out of date. After the plan was "
+        "created, either the data changed or another recovery started on this host.",
         next_step="run `sudo backstay doctor`; if the control plane is still down, run the `recover` command again",
     )
 
@@ -102,8 +103,8 @@ class StartPrevented(BackstayError):
         code="start-prevented",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="backstay did not stop the control plane on this host because it would not be able to start again. "
-        "No changes were made.",
+        meaning="backstay did not stop the control plane on this host, because a preflight check showed that the "
+        "control plane would fail to restart. No changes were made.",
         next_step="fix the problem described in the error message, then run the same command again",
     )
 
@@ -124,8 +125,9 @@ class ManifestLost(BackstayError):
         code="manifest-lost",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="A recovery stops static pods by temporarily moving their manifests to another directory. One "
-        "manifest is now missing from both directories, or exists in both.",
+        meaning="During a recovery, backstay stops static pods by temporarily moving their manifests to another "
+        "directory. It expects each manifest to be in exactly one of the two directories, but found one in both or "
+        "in neither.",
         next_step="if the manifest is missing, place it at the path shown in the error message; if there are two, "
         "delete the one that you do not need",
     )
@@ -139,11 +141,12 @@ class MembersRunning(BackstayError):
         code="members-running",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="Members of the old cluster are still running on other hosts. Creating a new cluster on this host "
-        "now could lose the latest writes to those members.",
-        next_step="run `sudo backstay recover --stand-by --for cp1` on each of the other hosts, replacing cp1 with "
-        "this host's member name. The command stops etcd and prints a --seen option. Then run your command again on "
-        "this host with those options. Alternatively, add --cluster-name cp1 to accept the data loss",
+        meaning="Members of the old cluster are still running on other hosts and may have newer data. If you create "
+        "a new cluster on this host now, that data could be lost.",
+        next_step="stop etcd on each of the other hosts with `sudo backstay recover --stand-by --for cp1`, replacing "
+        "cp1 with this host's member name. Each host prints a --seen option, which confirms that it has stopped. "
+        "Then run your command again on this host with those options. Alternatively, add --cluster-name cp1 to "
+        "accept the data loss",
     )
 
 
@@ -155,9 +158,9 @@ class MembersUnaccounted(BackstayError):
         meaning="This host cannot create a new cluster yet, because etcd on another host could restart and resume "
         "the old cluster. That would result in two clusters with different data (split brain).",
         next_step="stop etcd on the other host with `sudo backstay recover --stand-by --for NAME`, where NAME is the "
-        "etcd member name (--name) on this host, which creates the new cluster. Then run your command again here "
-        "with the --seen option that was printed. If the other host is permanently lost, add --gone MEMBER instead, "
-        "where MEMBER is that host's member name",
+        "etcd member name (--name) of this host. That command prints a --seen option, which confirms that etcd has "
+        "stopped. Run your command again on this host with that option. If the other host is permanently lost, add "
+        "--gone MEMBER instead, where MEMBER is the lost host's member name",
     )
 
 
@@ -169,12 +172,11 @@ class HostBound(BackstayError):
         meaning="This host is waiting for another host to create the new cluster, because `backstay recover "
         "--stand-by --for` was run here. Starting etcd here as well could result in two clusters with different data "
         "(split brain).",
-        next_step="choose one of the following options, where cp2 stands for this host's etcd member name (--name) "
-        "and cp1 for the member that it is waiting for. (1) Finish the recovery on cp1, which then prints the "
-        "command to run on cp2. (2) If cp1 has not created the cluster yet, swap the roles of the two hosts: run "
-        "`sudo backstay recover --stand-by --for cp2` on cp1 so that it waits for cp2, then run your command again "
-        "on cp2 with the --seen option that was printed. (3) If cp1 is permanently lost, run your command again on "
-        "cp2 with --gone cp1",
+        next_step="choose one of the following options. In these examples, this host's etcd member is named cp2 and "
+        "is waiting for cp1. (1) Finish the recovery on cp1, which then prints the command to run on cp2. (2) To "
+        "create the cluster on cp2 instead, provided that cp1 has not created it yet, run `sudo backstay recover "
+        "--stand-by --for cp2` on cp1. Then run your command again on cp2 with the --seen option that cp1 printed. "
+        "(3) If cp1 is permanently lost, run your command again on cp2 with --gone cp1",
     )
 
 
@@ -183,9 +185,9 @@ class DirectoryOutdone(BackstayError):
         code="directory-outdone",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The recovery could lose writes that etcd has already acknowledged to clients. Either another host "
-        "has newer data than the recovery source, or the source and another host have different data at the same "
-        "revision, in which case one of them is incorrect.",
+        meaning="The recovery could lose writes that etcd has already acknowledged to clients, because another host "
+        "has data that is not in the backup or data directory being recovered. Either that host is at a later "
+        "revision, or it has different data at the same revision, which means that one of the two is incorrect.",
         next_step="if the other host has newer data, run the recovery there. If the revisions are equal, copy both "
         "data directories to one host and compare them with `backstay kube diff A B`. To recover from this host's "
         "data anyway, confirm with --cluster-name NAME, where NAME is the etcd member name (--name) on this host",
@@ -199,8 +201,9 @@ class FounderUnknown(BackstayError):
         side=Side.YOU,
         meaning="backstay cannot determine whether the --join URL points to the recovered cluster or to members of "
         "the old cluster that are still running. This host must not join the old cluster.",
-        next_step="run `backstay recover --join URL --founder ID`, where ID is the ID of a member of the recovered "
-        "cluster. The full command is printed at the end of the `recover` output on the host that you recovered first",
+        next_step="identify the recovered cluster by passing the ID of one of its members: `backstay recover --join "
+        "URL --founder ID`. You can copy the full command from the end of the `recover` output on the host that you "
+        "recovered first",
     )
 
 
@@ -243,13 +246,14 @@ class RollbackRefused(BackstayError):
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
         meaning="backstay refused to roll back a recovery for one of the following reasons. (1) The recovered "
-        "cluster is running on another host, so this host cannot be rolled back on its own. (2) This host was "
-        "recovered and later stopped with `backstay recover --stand-by`, so it is unclear whether to undo only the "
-        "stop or the recovery as well. (3) This host's etcd member was permanently removed from its cluster. (4) The "
-        "writes since the recovery span more than a day, and you did not confirm by typing the member name.",
-        next_step="in case (1), roll back all hosts. First run `sudo backstay recover --stand-by` on every host; "
-        "each host prints a plan that includes a command with `--rollback --before ID`. Once all hosts have stopped, "
-        "run that command on each host. In the other cases, the error message shows the command to run",
+        "cluster is also running on another host, and all hosts must be rolled back together. (2) This host was "
+        "recovered and later stopped with `backstay recover --stand-by`, so you must specify whether to undo both "
+        "operations or only the stop. (3) This host's etcd member was permanently removed from its cluster. (4) The "
+        "rollback would discard more than a day of writes, which you must confirm by typing the member name.",
+        next_step="if the recovered cluster is running on another host (case 1), roll back all hosts together. First "
+        "run `sudo backstay recover --stand-by` on every host, which prints a command that contains `--rollback "
+        "--before ID`. Once all hosts have stopped, run that command on each host. In all other cases, run the "
+        "command shown in the error message",
     )
 
 

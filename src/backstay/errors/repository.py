@@ -9,8 +9,9 @@ class RepositoryMissing(BackstayError):
         exit_status=ExitStatus.NO_REPOSITORY,
         side=Side.YOU,
         meaning="There is no backup repository at this location: `backstay.json` is missing.",
-        next_step="check the location, and mount it first if it is on a separate disk or network share. Only if this "
-        "is a new location, create a repository with `backstay init REPO --new-identity FILE`",
+        next_step="check the location, and mount it first if it is on a separate disk or network share. If you are "
+        "sure that this location has never contained a repository, create one with `backstay init REPO "
+        "--new-identity FILE`",
     )
 
 
@@ -19,8 +20,8 @@ class RepositoryExists(BackstayError):
         code="repository-exists",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The location already contains a repository, or files with names that a repository uses. This "
-        "command will not overwrite them.",
+        meaning="The location already contains a repository, or contains files whose names conflict with repository "
+        "files. This command will not overwrite them.",
         next_step="choose an empty location for the new repository. To back up this host to the existing repository, "
         "copy backstay.toml from the host that created it and run `backstay admit REPO --root-key KIT`",
     )
@@ -33,8 +34,8 @@ class RepositoryUnsafe(BackstayError):
         side=Side.STORAGE,
         meaning="The storage backend does not support conditional writes (creating a file only if it does not "
         "already exist). Without them, two hosts could overwrite each other's backups.",
-        next_step="use a different storage backend or, if only one host will ever write to it, run the same command "
-        "again with --single-writer",
+        next_step="use a different storage backend. Alternatively, if only one host will ever write to this "
+        "location, run the same command again with --single-writer",
     )
 
 
@@ -69,7 +70,7 @@ class ObjectDamaged(BackstayError):
         side=Side.STORAGE,
         meaning="A file in the repository is corrupt: it was modified, truncated or replaced after backstay wrote it.",
         next_step="run `backstay verify REPO --all` to see which backups are affected, then restore a different "
-        "backup or restore from another copy of the repository",
+        "backup or restore from another repository",
     )
 
 
@@ -79,8 +80,8 @@ class ObjectMissing(BackstayError):
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
         meaning="A file required by a backup is missing from the repository.",
-        next_step="run `backstay verify REPO --all` to see which backups can still be restored; for the others, use another "
-        "copy of the repository",
+        next_step="run `backstay verify REPO --all` to see which backups can still be restored. If the backup that "
+        "you need is affected, restore it from another repository",
     )
 
 
@@ -101,8 +102,8 @@ class DocumentTooLarge(BackstayError):
         code="document-too-large",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The command would modify too many backups at once: the list of changes would exceed 16 MiB. No "
-        "changes were made.",
+        meaning="The command would modify more backups than backstay can record in one operation (the list of "
+        "changes is limited to 16 MiB). No changes were made.",
         next_step="run the command several times, with fewer backups each time",
     )
 
@@ -114,8 +115,7 @@ class SignatureWrong(BackstayError):
         side=Side.STORAGE,
         meaning="A file in the repository failed signature verification. It may have been forged, modified or copied "
         "from another location.",
-        next_step="do not restore from this repository; find out who can write to its storage, and use another copy of the "
-        "repository",
+        next_step="do not restore from this repository. Use another repository, and find out who has write access to this one",
     )
 
 
@@ -124,10 +124,10 @@ class ChainBroken(BackstayError):
         code="chain-broken",
         exit_status=ExitStatus.TAMPERED,
         side=Side.STORAGE,
-        meaning="The signed chain of backups is broken: an entry is missing, has been replaced, or does not link to "
-        "the previous entry.",
-        next_step="run `backstay verify REPO --all` to see what is affected. Use another copy of the repository, or "
-        "restore a backup that `backstay list REPO` still shows by passing its full ID to --at",
+        meaning="The integrity check of the repository's backup list failed. The list is a chain of signed entries, "
+        "and one entry is missing, has been replaced or does not link to the previous entry.",
+        next_step="run `backstay verify REPO --all` to see which backups are affected. Then restore from another "
+        "repository, or choose a backup that `backstay list REPO` still shows and pass its full ID to --at",
     )
 
 
@@ -197,8 +197,8 @@ class PointUnproven(BackstayError):
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.BACKSTAY,
         meaning="The restored data was discarded because it does not match the hashes recorded in the backup.",
-        next_step="restore an earlier backup and report this as a bug in backstay, because each stored file is valid "
-        "but the combined data is incorrect",
+        next_step="restore an earlier backup, and report this as a bug in backstay. The stored files passed their "
+        "integrity checks, so the restored data should have matched",
     )
 
 
@@ -302,10 +302,9 @@ class CopyDiverged(BackstayError):
         code="copy-diverged",
         exit_status=ExitStatus.TAMPERED,
         side=Side.STORAGE,
-        meaning="The target repository has diverged from the source. Either a file differs between the two, or the "
-        "target contains backups that are missing from the source. (Backups that were deleted from the source by the "
-        "retention policy do not cause this error.) The command was aborted without modifying any existing files in "
-        "the target.",
+        meaning="The copy was aborted because the target repository has diverged from the source repository. Either "
+        "a file differs between the two, or the target contains backups that are missing from the source for a "
+        "reason other than normal expiry. No existing files in the target were modified.",
         next_step="determine which of the two repositories is correct, then copy it to an empty location",
     )
 
@@ -353,9 +352,10 @@ class RetentionRefused(BackstayError):
         code="retention-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The retention plan failed a safety check and may be the result of a mistake or an attack. For "
-        "example, it would delete too many backups or very recent ones. backstay also rejects the plan if the latest "
-        "backup is unverified or is missing most of the etcd keys (checked only with --identity).",
+        meaning="backstay did not apply the retention plan because it failed a safety check that guards against "
+        "mistakes and attacks. A plan fails if, for example, it would delete too many backups or very recent ones, "
+        "or if the latest backup is unverified. With --identity, backstay also rejects the plan if the latest backup "
+        "is missing most of the etcd keys.",
         next_step="review the plan with `backstay retention plan REPO`; if it is correct, add --allow CHECK for each "
         "safety check shown in parentheses in the error message",
     )
@@ -378,9 +378,10 @@ class BackupProtected(BackstayError):
         code="backup-protected",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The backup cannot be deleted because it is on hold, it is locked by the storage backend, or there "
-        "is no newer valid backup. No changes were made to any repository.",
-        next_step="release the hold, wait for the lock to expire, or take a new backup, then run the command again",
+        meaning="The backup cannot be deleted for one of these reasons: it is protected by a hold, it is locked by "
+        "the storage backend, or there is no newer valid backup. No changes were made to any repository.",
+        next_step="depending on the cause, release the hold that protects the backup, wait for the storage lock to "
+        "expire, or take a new backup. Then run the command again",
     )
 
 
@@ -391,7 +392,7 @@ class PointNotExpired(BackstayError):
         side=Side.YOU,
         meaning="The backup is not marked for deletion or has already been deleted, so there is nothing to undo.",
         next_step="list the backups that are marked for deletion with `backstay list REPO --expired`; a deleted "
-        "backup may still exist in another copy of the repository",
+        "backup may still exist in another repository",
     )
 
 
@@ -413,7 +414,7 @@ class LeaseLost(BackstayError):
         code="lease-lost",
         exit_status=ExitStatus.LEASE_HELD,
         side=Side.YOU,
-        meaning="This command had locked the repository to prune old backups or merge their data files, but another "
-        "host took over the lock. The command stopped without deleting anything further.",
-        next_step="run the command again after the other host has finished to complete the remaining work",
+        meaning="This command lost its lock on the repository to another host while it was pruning old backups or "
+        "merging their data files. The command stopped without deleting any more files.",
+        next_step="wait for the other host to finish, then run the command again to complete the remaining work",
     )

@@ -20,8 +20,8 @@ class SettingUnsupported(BackstayError):
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
         meaning="`backstay serve` cannot start because it does not support this etcd setting.",
-        next_step="remove the setting, or run etcd itself instead. etcd can use the same data directory, but cannot "
-        "decrypt values that were encrypted with --encryption-config",
+        next_step="remove the setting, or run etcd instead of `backstay serve`. etcd can use the same data "
+        "directory, but it cannot decrypt values that were encrypted with --encryption-config",
     )
 
 

@@ -143,7 +143,7 @@ class StorageReadOnly(BackstayError):
         code="storage-read-only",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The storage was opened read-only, but the command or program then tried to modify an object.",
+        meaning="The operation tried to modify an object, but the storage was opened in read-only mode.",
         next_step="if you are using the Python library, open the storage for writing; if a backstay command fails "
         "with this error, report it as a bug",
     )
@@ -174,8 +174,9 @@ class BlobNameInvalid(BackstayError):
         code="blob-name-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="This object name is not allowed because some storage backends do not support it. The name is an "
-        "absolute path, is too long, contains unsupported characters, or has a path component that begins with a dot.",
+        meaning="The object name is invalid. For compatibility with all storage backends, a name must be a relative "
+        "path within the length limit, must contain only supported characters, and must not have a path component "
+        "that begins with a dot.",
         next_step="use only letters, digits and `._+=@,-`, with `/` as the path separator",
     )
 
@@ -231,8 +232,8 @@ class LockUnsupported(BackstayError):
         side=Side.STORAGE,
         meaning="This storage backend or bucket does not support object lock, which protects objects from deletion "
         "until a retention date.",
-        next_step="use an S3 bucket with Object Lock and versioning enabled, or give backstay credentials that do "
-        "not allow deleting objects",
+        next_step="use an S3 bucket with Object Lock and versioning enabled. Alternatively, protect the backups by "
+        "using credentials that do not have permission to delete objects",
     )
 
 

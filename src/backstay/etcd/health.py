@@ -144,7 +144,8 @@ def choose_snapshot_member(healths: Sequence[EndpointHealth]) -> SnapshotChoice:
         best = max(serving, key=_applied)
         return SnapshotChoice(
             best,
-            f"{_name(best)} is healthy but {highest - _applied(best)} entries behind; no other member is serving reads",
+            f"{_name(best)} is the most up-to-date member that is serving reads, although it is "
+            f"{highest - _applied(best)} entries behind",
         )
     best = max(voters, key=_applied)
     said = best.problem.why or best.problem.what if best.problem is not None else "no response"

@@ -42,11 +42,11 @@ class BreakKind(Enum):
 _DESCRIPTIONS = {
     BreakKind.WENT_BACK: "etcd went back to an earlier revision because it was wiped or restored",
     BreakKind.OTHER_HISTORY: "etcd's history has diverged because it was wiped or restored",
-    BreakKind.CHANGES_LOST: "etcd went back to an earlier state and is missing archived changes",
+    BreakKind.CHANGES_LOST: "etcd has reverted to older data and is missing changes that were already archived",
     BreakKind.KEYS_LOST: "etcd has lost more keys than `max_key_loss` allows",
     BreakKind.ALL_KEYS_LOST: "etcd has lost all user keys, which exceeds `max_key_loss`",
-    BreakKind.REVERTED: "the host that took the backup was reverted to an earlier state, possibly together with etcd",
-    BreakKind.NEW_HOSTS: "only new hosts were set up, and they cannot check whether etcd still contains this data",
+    BreakKind.REVERTED: "the host that took the backup was rolled back, and etcd may have been rolled back with it",
+    BreakKind.NEW_HOSTS: "all backup hosts are new, so they cannot check whether etcd still contains the data in this backup",
 }
 
 

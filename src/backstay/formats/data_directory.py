@@ -181,7 +181,7 @@ def _check_completeness(contents: DirectoryContents, listings: Listings) -> None
             taken = f"raft snapshots: {len(contents.raft_snapshots)}"
             report(DIRECTORY_DATABASE_LOST.at(where, f"the file does not exist; {taken}, first .wal file: {first}"))
     for index, entry in contents.received_databases:
-        evidence = f"received from the leader at raft index {index} but not yet in use; {entry.size} bytes"
+        evidence = f"this database was received from the leader at raft index {index} but is not in use yet ({entry.size} bytes)"
         report(DIRECTORY_RECEIVED_DATABASE.at(f"{Folder.SNAP.value}/{entry.name}", evidence))
 
 

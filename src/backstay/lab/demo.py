@@ -60,7 +60,8 @@ STORY = (
         ),
     ),
     Chapter(
-        "Within two minutes, the timer archives these changes, which are not in any backup", ("backstay run --once",)
+        "Within two minutes, the timer archives these changes, even though no new backup is taken",
+        ("backstay run --once",),
     ),
     Chapter(
         "Later, after etcd has compacted its history, an operator checks the status",

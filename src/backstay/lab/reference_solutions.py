@@ -124,7 +124,9 @@ def prove(lab: Lab, engine: EtcdProgram | None, tools: str, watching: Progress, 
         untouched = desk.check()
         if untouched.held:
             raise _failed(
-                lab, f"the lab was not broken: {untouched.held} of its goals were already met before the solution ran"
+                lab,
+                f"the lab did not start in a broken state: {untouched.held} of its goals were already met before "
+                "the solution ran",
             )
         watching.begin("running the solution", None)
         done = desk.run(f"set -e\n{lab.solution(tools)}")

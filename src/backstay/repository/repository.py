@@ -44,9 +44,9 @@ type Documents = dict[str, Any]
 
 FEWEST_RECIPIENTS = 2
 _RESTORE_OR_REPAIR = (
-    "stop the job or rule that is deleting files there, then run `backstay repair REPO` on a host that takes "
-    "backups. If you need to restore first, run `backstay restore REPO --identity KIT --to restored.db`, where KIT "
-    "is the recovery kit"
+    "stop the cleanup job or lifecycle rule that is deleting files from the repository, then run `backstay repair "
+    "REPO` on a host that takes backups. If you need to restore first, run `backstay restore REPO --identity KIT "
+    "--to restored.db`, where KIT is the recovery kit"
 )
 
 
@@ -203,8 +203,10 @@ class Repository:
             raise errors.RepositoryRolledBack(
                 f"`{object_names.trust(number)}` is missing",
                 where=self.store.location,
-                why=f"`{where}` refers to this file, and without it backstay would trust revoked keys again",
-                next_step="copy the missing file from another copy of the repository, or use that copy instead",
+                why=f"`{where}` depends on this version of the list of trusted hosts; without it, backstay could "
+                "trust keys that have been revoked",
+                next_step="if you have a replica of this repository, copy the missing file from the replica or use "
+                "the replica instead",
             )
 
     def look_for_trust(self, number: int) -> None:
@@ -334,7 +336,8 @@ def open_repository(
             raise errors.ObjectMissing(
                 f"this location contains backups, but `{object_names.DESCRIPTION}` has been deleted",
                 where=store.location,
-                why="it is the oldest file in a repository, so lifecycle rules and cleanup jobs delete it first",
+                why="this is the oldest file in a repository, so it is the first to be deleted by a lifecycle rule "
+                "or cleanup job",
                 next_step=advice(_RESTORE_OR_REPAIR),
             ) from problem
         raise errors.RepositoryMissing("there is no repository at this location", where=store.location) from problem

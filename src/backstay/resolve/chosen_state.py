@@ -78,8 +78,8 @@ def choose_state(
     catalogue = read_candidates(repository, at or LATEST, cluster)
     if accepts_damage and catalogue.damage and catalogue.is_named(at):
         reporter.warn(
-            f"the repository is corrupt: {catalogue.damage[0]}; continuing because the specified backup can be "
-            "verified independently"
+            f"the repository is corrupt ({catalogue.damage[0]}), but backstay will continue because the specified "
+            "backup can be verified independently"
         )
     else:
         catalogue.require_sound()
@@ -158,6 +158,6 @@ def _warn_of_mass_deletion(repository: Repository, newest: State, access: Access
             "--at {}", newest._replace(revision=revision).address() if revision > since else f"{backup.id}@{revision}"
         )
         reporter.warn(
-            "many keys have been deleted since the last backup and are missing from this restore point; use "
-            f"`{before}` for the data before the deletion"
+            "this restore point is missing many keys that were deleted after the last backup; to read the data as it "
+            f"was before the deletion, use `{before}`"
         )

@@ -248,9 +248,9 @@ def _without_etcd(discovery: Discovery) -> tuple[str, str]:
         return why, "take backups on the hosts that run that database"
     return (
         f"{why} ({server.database}), and backstay only backs up etcd",
-        f"add `cluster-init: true` to {server.configuration} and run `{restart}`; k3s then migrates the objects to "
-        "etcd, which cannot be undone. To keep using SQLite, stop k3s and copy `db` and `token` from "
-        f"{server.directory}",
+        f"to migrate from SQLite to etcd, add `cluster-init: true` to {server.configuration} and run `{restart}`. The "
+        "migration cannot be undone. If you keep using SQLite, back it up by stopping k3s and copying `db` and "
+        f"`token` from {server.directory}",
     )
 
 

@@ -53,7 +53,7 @@ def require_default(repositories: list[Named], cluster: str) -> Named:
     if found := repositories[0] if len(repositories) == 1 else default_repository(repositories, cluster):
         return found
     raise errors.Usage(
-        "you must specify a repository because not all clusters use the first one",
+        "you must specify a repository because the configured clusters do not share a default repository",
         where=str(repositories[0].file),
         next_step="add --cluster, or specify one of these repositories: "
         f"{', '.join(named.entry.name for named in repositories)}",

@@ -37,8 +37,8 @@ def _warning(repository: Repository) -> str:
         return ""
     if note.time is None:
         return (
-            f"`{location}` may not contain the latest backups, because it contains a notice that the repository has "
-            "moved; the new location is not shown because the notice is corrupt or was not signed by a trusted host"
+            f"`{location}` may be missing the latest backups, because the repository appears to have been moved. The "
+            "new location is not shown because the record of the move is corrupt or was not signed by a trusted host"
         )
     return escaped(
         f"`{location}` may not contain the latest backups, because {note.host} moved the repository to "

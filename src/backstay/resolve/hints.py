@@ -117,7 +117,7 @@ def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None
     if configured is not None and not os.path.exists(configured):
         problem.next_step = (
             f"specify {configured.name} or this repository's recovery kit with --identity FILE. To avoid storing the "
-            "key on this host, use `--identity -` and paste it or pipe it in"
+            "key on this host, use `--identity -` to read it from standard input"
         )
     elif configured is not None and tried.is_given:
         problem.next_step = f"omit the identity to use `{configured}`, which is configured in backstay.toml"
@@ -140,7 +140,9 @@ def explain_signing_key(
         state = Path(pwd.getpwnam(environment["SUDO_USER"]).pw_dir) / _STATE_BELOW_HOME
         if file_status.is_file(StateDirectory(state).signing_key(repository)):
             option = fragment("--state-dir {}", state)
-            problem.next_step = f"add `{option}`, because this host's signing key belongs to the user who ran sudo"
+            problem.next_step = (
+                f"add `{option}`, because this host's signing key belongs to your regular user rather than to root"
+            )
 
 
 def _nearby_repository(location: str) -> str:

@@ -252,7 +252,8 @@ def refuse_unknown_start(host: Host, access: Access) -> None:
     if not _has_installation(discover(host.root), host):
         raise errors.NoEtcdFound(
             f"cannot determine how the etcd at {clusters[0].endpoints[0]} is started or where its data is stored",
-            why="the current user is not running a matching single-member etcd, and no backup has recorded its command line",
+            why="the current user is not running a single-member etcd at that address, and the etcd command line was "
+            "not recorded by any backup",
             next_step="start etcd as usual, even if its data directory is empty (rename a corrupt directory first), "
             "then run the same command again. If etcd runs as another user, run the command as that user",
         )
@@ -282,8 +283,9 @@ def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEt
         return own
     other = fitting[0]
     raise errors.InstallationUnclear(
-        f"the etcd with the data directory `{other.data_directory}` has never been backed up using `{file}`",
-        why=f"that etcd has the same address but belongs to {', '.join(sorted(other.configurations))}",
+        f"the etcd instance with the data directory `{other.data_directory}` has never been backed up using the "
+        f"configuration `{file}`",
+        why=f"that etcd instance uses the same address, but it is backed up using {', '.join(sorted(other.configurations))}",
         next_step=f"to use that etcd, add {fragment('--data-dir {}', other.data_directory)}. Otherwise, start your "
         "etcd as usual, even if its data directory is empty, and run the same command again",
     )
@@ -380,9 +382,9 @@ def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
 def _two_etcds(last: LastBackedUp, installed: Installation) -> errors.BackstayError:
     choices = (fragment("--data-dir {}", directory) for directory in (installed.data_dir, last.directory) if directory)
     return errors.InstallationUnclear(
-        f"the etcd that was last backed up at {last.endpoints[0]} is not the etcd installed on this host",
-        why=f"it was started manually with its data in {last.directory or 'an unknown directory'}, whereas the "
-        f"{installed} stores its data in {installed.data_dir}",
+        f"the last backup was taken from an etcd instance at {last.endpoints[0]} that is not the one installed on this host",
+        why="the backed-up instance was started manually and stores its data in "
+        f"{last.directory or 'an unknown directory'}, whereas the {installed} uses {installed.data_dir}",
         next_step="choose one: " + " or ".join(choices),
     )
 
@@ -390,9 +392,9 @@ def _two_etcds(last: LastBackedUp, installed: Installation) -> errors.BackstayEr
 def _start_unknown(last: LastBackedUp, others: Sequence[Path]) -> errors.BackstayError:
     place = f"stores its data in {last.directory}" if last.directory else "stores its data in an unknown directory"
     return errors.InstallationUnclear(
-        f"the etcd that was last backed up {place}, and backstay cannot determine how it is started",
-        why="the backup did not have permission to read the etcd settings. The known data directories may be older: "
-        f"{', '.join(map(str, others))}",
+        f"the most recently backed-up etcd instance {place}, but backstay cannot determine how to start it",
+        why="the backup ran without permission to read the etcd settings. backstay knows of these data directories, "
+        f"but they may be out of date: {', '.join(map(str, others))}",
         next_step="start etcd as usual; if that fails, rename its data directory and start it with an empty one. "
         f"Then run the same command again. To use a different directory, add {fragment('--data-dir {}', others[0])}",
     )

@@ -538,10 +538,11 @@ def _require_known_to_kit(access: Access, repository: Repository) -> None:
         raise errors.RepositoryRolledBack(
             "this repository does not recognise the specified recovery kit",
             where=repository.store.location,
-            why="either it is a different repository, it was not updated when the kit was replaced, or its list of "
-            "trusted hosts was rolled back, in which case backups may have been forged",
-            next_step="use another repository. If this one was unavailable when the kit was replaced, run the "
-            "replacement command again",
+            why="there are three possible causes: this is a different repository, the repository was not updated "
+            "when the recovery kit was replaced, or its list of trusted hosts was rolled back. After a rollback, it "
+            "may contain forged backups",
+            next_step="use another repository. If this repository was unavailable when the recovery kit was "
+            "replaced, repeat the command that replaced the kit",
         )
 
 

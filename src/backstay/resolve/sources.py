@@ -180,8 +180,8 @@ class Sources:
             if lacks_its_log(Path(source)):
                 whole = Path(source).absolute().parents[2]
                 reporter.warn(
-                    f"`{source}` is only the etcd database, and the WAL may contain newer writes; to read both, "
-                    f"specify the data directory `{whole}`"
+                    f"`{source}` is only the etcd database file and may be missing recent writes from the WAL; to "
+                    f"include them, specify the data directory `{whole}`"
                 )
             unpacking = self.access.unpacking(adopt_log=self.adopt_log, source_wal_dir=self.source_wal_dir)
             with (

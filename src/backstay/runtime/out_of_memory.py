@@ -27,7 +27,7 @@ def memory_error() -> BackstayError:
     allowed = f"; its limit is {size_text(limit)}" if limit is not None else ""
     return errors.MemoryExhausted(
         "the command ran out of memory",
-        why=f"the command was using {size_text(had)} when it needed more memory{allowed}",
+        why=f"a memory allocation failed while the command was using {size_text(had)}{allowed}",
     )
 
 

@@ -75,17 +75,22 @@ def check_compaction(inspection: Inspection) -> Iterator[Finding]:
     scheduled, finished = inspection.contents.scheduled_compact, inspection.contents.finished_compact
     if finished is not None and finished > (scheduled or 0):
         yield COMPACTION_MARKERS.at(
-            "bucket meta", f"compaction finished at revision {finished} but was scheduled only up to {scheduled or 0}"
+            "bucket meta",
+            f"the last finished compaction (revision {finished}) is ahead of the last scheduled compaction "
+            f"(revision {scheduled or 0})",
         )
     elif scheduled is not None and scheduled > (finished or 0):
         yield COMPACTION_UNFINISHED.at(
-            "bucket meta", f"compaction was scheduled at revision {scheduled} but finished only up to {finished or 0}"
+            "bucket meta",
+            f"a compaction to revision {scheduled} was scheduled, but the last finished compaction is at revision "
+            f"{finished or 0}",
         )
     last = inspection.records.last_revision
     if inspection.compact_revision > max(last, 1):
         yield COMPACTION_AHEAD.at(
             "bucket meta",
-            f"compacted at revision {inspection.compact_revision}, but the newest record has revision {last}",
+            f"the database was compacted at revision {inspection.compact_revision}, but its newest record is at "
+            f"revision {last}",
         )
 
 
@@ -161,7 +166,7 @@ def check_reachability(inspection: Inspection) -> Iterator[Finding]:
         longer = f"; {size_text(beyond)} of data follow the last page" if beyond > 0 else ""
         yield HOT_COPY.at(
             "file",
-            "no trailing SHA-256 checksum, and corruption typical of a database copied while etcd was running: "
+            "the file has no trailing SHA-256 checksum and appears to have been copied while etcd was running: "
             f"{', '.join(signs)}{longer}",
         )
 
@@ -201,7 +206,8 @@ def check_release(inspection: Inspection, etcd_version: str = "") -> Iterator[Fi
     elif _looks_like_an_early_3_5(inspection.contents):
         yield RELEASE_SUSPECT.at(
             "bucket members",
-            "the cluster version is 3.5 and members have no client URLs, which indicates an early 3.5 release",
+            "the file appears to come from an early etcd 3.5 release, because its cluster version is 3.5 and its "
+            "members have no client URLs",
         )
 
 

@@ -8,8 +8,9 @@ from backstay.store.overlap import applied_indexes, compare
 from backstay.store.state import EMPTY_STORE, StoreState
 
 NEXT_STEP_IF_FOREIGN = (
-    "restore a backup of this cluster and replay this WAL with `backstay snapshot restore BACKUP --roll-forward DIR "
-    "--data-dir NEW`; if you copied the database here, restore the backup that it came from"
+    "restore a backup of this cluster and replay this WAL on top of it with `backstay snapshot restore BACKUP "
+    "--roll-forward DIR --data-dir NEW`. If you copied the database file into this directory from a backup, restore "
+    "that backup instead"
 )
 
 _MANY_WRITES = 16
@@ -40,7 +41,7 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
             reasons.append(overlap.contradiction)
         elif not overlap.confirmed and overlap.unexplained >= _MANY_WRITES:
             reasons.append(
-                f"the database is missing all of the last {overlap.unexplained} writes that it should contain"
+                f"the database should contain the last {overlap.unexplained} writes from the WAL, but all of them are missing"
             )
         else:
             return None

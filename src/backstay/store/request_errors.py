@@ -78,8 +78,8 @@ READ_ONLY = Refusal(
 )
 SEALED_WITH_OUR_KEY = Refusal(
     "FailedPrecondition",
-    "backstay: the value is already encrypted with one of this server's keys, which an API server is also using; "
-    "stop using the key file for one of them",
+    "backstay: the value is already encrypted with one of this server's keys, which means that an API server is "
+    "using the same key file. Use the key file for either this server or the API server, but not both",
 )
 
 

@@ -55,7 +55,7 @@ class NotYetToday(ValueError):
 
     def __init__(self, clock: str) -> None:
         super().__init__(
-            f"that time is later today, which is in the future; for the previous day, use `yesterday {clock}`"
+            f"that time has not occurred yet today; if you meant the previous day, use `yesterday {clock}`"
         )
         self.clock = clock
 
@@ -182,7 +182,9 @@ def _days_ago(word: str, now: datetime, *, is_last: bool) -> int | None:
         return None
     days = (now.astimezone(UTC).weekday() - number) % 7
     if days == 0 and not is_last:
-        raise ValueError(f"today is {_WEEKDAYS[number].title()} (UTC); use `today` or `last {word}`")
+        raise ValueError(
+            f"the day is ambiguous because today is {_WEEKDAYS[number].title()} (UTC); use `today` or `last {word}`"
+        )
     return days or 7
 
 

@@ -246,8 +246,8 @@ class SftpConnection:
             f"the directory `{self._root}` does not exist on the SFTP server",
             where=self.location,
             why=why,
-            next_step="create the directory or correct the path. To browse the server's paths, log in with `sftp`. "
-            "In backstay, paths relative to the home directory begin with /~/. On a Synology NAS, paths begin with "
+            next_step="create the directory or correct the path; you can log in with `sftp` to browse the server's "
+            "directories. For a path relative to the home directory, begin with /~/. On a Synology NAS, begin with "
             "the shared folder and omit /volume1",
         )
 

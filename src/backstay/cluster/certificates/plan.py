@@ -250,11 +250,14 @@ def _notices(
     notices = []
     if found.not_valid_after_utc <= now:
         notices.append(
-            f"{path} expired on {found.not_valid_after_utc:%Y-%m-%d} but was kept; add --renew, or {replace}"
+            f"{path} expired on {found.not_valid_after_utc:%Y-%m-%d} and was not replaced; to replace it, add "
+            f"--renew, or {replace}"
         )
     missing = [host for host in hosts if host not in hosts_of(found)] if kind.for_servers else []
     if missing:
-        notices.append(f"{path} was kept but is not valid for {', '.join(missing)}; to replace it, {replace}")
+        notices.append(
+            f"the existing certificate {path} is not valid for {', '.join(missing)}; to replace it, {replace}"
+        )
     return notices
 
 

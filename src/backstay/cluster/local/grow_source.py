@@ -101,10 +101,11 @@ def _has_version_gaps(directory: Path, database: Database) -> bool:
         raise errors.SnapshotInvalid(
             f"cannot start a local cluster from `{directory}` because its members could diverge",
             where=str(directory),
-            why=f"etcd stored an incorrect key version at revision {gap} and would miscount versions again (version-gap)",
-            next_step=f"serve the directory with `{suggest(OWN, 'backstay serve --data-dir {}', directory)}`, compact "
-            "it at its current revision and run `backstay ctl defrag`. This deletes the history but keeps all keys. "
-            "Then start the cluster",
+            why=f"etcd stored an incorrect version number for a key at revision {gap}, and would compute incorrect "
+            "versions again if it were started on this data (version-gap)",
+            next_step="remove the affected history, then start the cluster again. To do so, run "
+            f"`{suggest(OWN, 'backstay serve --data-dir {}', directory)}`, compact to the current revision and run "
+            "`backstay ctl defrag`. This deletes old revisions but keeps all current keys",
         )
     return bool(gap)
 

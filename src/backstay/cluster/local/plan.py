@@ -138,7 +138,11 @@ def _cluster(
 
 def _founding(cluster: LocalCluster, options: UpOptions) -> UpPlan:
     if options.user:
-        raise errors.Usage("a new cluster has no users to log in as", where="--user", next_step="omit --user")
+        raise errors.Usage(
+            "cannot log in to a new cluster because it does not have any users yet",
+            where="--user",
+            next_step="omit --user",
+        )
     steps = [*_first_steps(cluster), f"start {_names(cluster.members)} and wait for each one to respond"]
     return UpPlan(cluster, True, None, None, tuple(steps), ())
 
@@ -168,7 +172,8 @@ def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpOptions) -
     steps = list(_first_steps(cluster))
     if grown.has_version_gaps:
         steps.append(
-            "rewrite its database without the compacted records, whose version gaps would cause etcd to miscount versions"
+            "rewrite the database without its compacted records, because they contain gaps in key versions that "
+            "would cause etcd to compute incorrect versions"
         )
     steps.append(f"start etcd {cluster.program.version} as {first.name}, using the data in {cluster.source}")
     if grown.peer_urls != (first.peer_url,):
@@ -178,8 +183,8 @@ def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpOptions) -
     notices = [f"{cluster.source} will be used in place as member 1 of {len(cluster.members)}"]
     if others:
         notices.append(
-            "`backstay serve` will no longer be able to open it; use `backstay snapshot restore` to convert it back "
-            "to a single member"
+            "`backstay serve` will no longer be able to open this data directory; to convert it back to a "
+            "single-member cluster, use `backstay snapshot restore`"
         )
     return UpPlan(cluster, True, None, grown.promise, tuple(steps), tuple(notices))
 

@@ -13,7 +13,6 @@ from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import Headline, verdict
 from backstay.console.responses import Page
 from backstay.console.site import Dataset, Site
-from backstay.console.text_format import counted
 from backstay.runtime.workers import of_all_clusters
 
 
@@ -45,8 +44,7 @@ def _title(lines: Sequence[Line]) -> str:
         return headline(troubled, len(lines), unconfirmed)
     unproven = sum(not line.verdict.is_verified for line in lines)
     if unproven:
-        proof = counted(unproven, "latest backup is", "latest backups are")
-        return f"All {len(lines)} clusters have backups, but {proof} not verified yet"
+        return f"The latest backup has not been verified yet for {unproven} of {len(lines)} clusters"
     return f"All {len(lines)} clusters have verified backups"
 
 

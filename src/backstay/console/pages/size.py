@@ -80,7 +80,9 @@ def room_of(file_bytes: int, quota: int | None, backups: Sequence[Backup]) -> Ro
             None, f"The database file size is {size_text(file_bytes)}. This etcd has no quota.", _growth(backups, None)
         )
     usual = (
-        "" if quota is not None else " This is the default quota; the actual quota is not available from this source."
+        ""
+        if quota is not None
+        else " This figure is etcd’s default quota, because the configured quota could not be determined."
     )
     text = (
         f"The database file size is {size_text(file_bytes)}. When it reaches {size_text(limit)}, etcd will reject new "

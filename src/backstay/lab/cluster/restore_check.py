@@ -107,7 +107,11 @@ def why_not_state_of(scene: Scene, truth: Mapping[str, str], name: str) -> str:
     if others:
         return f"{len(others)} of {len(wanted)} objects differ from {name}, for example {others[0]}"
     newer = [key for key in lasting(values) if key not in wanted]
-    return f"{newer[0]} is not in {name}, so the cluster is in a different state" if newer else ""
+    return (
+        f"{newer[0]} exists in the cluster but not in {name}, so the cluster does not match that snapshot"
+        if newer
+        else ""
+    )
 
 
 def lasting(values: Mapping[str, str]) -> dict[str, str]:

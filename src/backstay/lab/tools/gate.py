@@ -45,7 +45,10 @@ def refused(program: str, arguments: list[str], directory: str, ports: frozenset
     for word in arguments:
         path = word.partition("=")[2] if word.startswith("-") else word
         if path.startswith(_HOST_DIRECTORIES) and not file_status.exists(Path(path)):
-            return f"this directory is the host's root directory, so use {path.lstrip('/')} without the leading slash"
+            return (
+                f"in this lab, the current directory simulates the host's root directory, so use {path.lstrip('/')} "
+                "without the leading slash"
+            )
     if program == "etcd":
         named = list(addresses.of_server(arguments, os.environ))
         found = fence.foreign_address(named, ports | addresses.opened(named), directory)

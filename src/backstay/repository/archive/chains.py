@@ -151,7 +151,7 @@ def _swapped(by_hash: Mapping[str, Batch]) -> errors.BackstayError | None:
         if previous is not None and (previous is batch or previous.notes.end != batch.notes.start):
             names_of_both = " or ".join(sorted({f"`{previous.reader.name}`", f"`{batch.reader.name}`"}))
             return errors.ChainBroken(
-                f"the change archive files are inconsistent: the content of {names_of_both} has been replaced",
+                f"the change archive is inconsistent because the content of {names_of_both} has been replaced",
                 where=batch.reader.name,
             )
     return None

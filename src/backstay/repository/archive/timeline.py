@@ -439,7 +439,7 @@ def _locked_archive(point: Manifest) -> str:
 def _rolled_back(window: Window, revision: int) -> str:
     other = fragment("--at {}", State.within(window, window.end).address())
     return (
-        f"another part of the change archive contains revisions after {revision} that are dated before this restore "
-        "point, so either etcd has since been restored or a clock was wrong; to restore those revisions, use "
-        f"`{other}`"
+        f"the change archive also contains revisions after {revision} that are timestamped before this restore point. "
+        "This means that etcd was restored in the meantime or that a clock was wrong. To restore those later "
+        f"revisions, use `{other}`"
     )

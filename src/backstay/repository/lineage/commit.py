@@ -182,7 +182,7 @@ def commit(
             return manifest
         taken = number + 1
     raise errors.CommitLost(
-        f"no changes were made, because another host modified the repository first on each of {ATTEMPTS} attempts",
+        f"no changes were made: all {ATTEMPTS} attempts conflicted with another host that was modifying the repository",
         where=f"{object_names.MANIFESTS}{draft.lineage}",
     )
 

@@ -314,16 +314,19 @@ def _check_runs(manifest: Manifest) -> None:
     if manifest.change is not None:
         merged = [row.run for row in manifest.change.rows] if isinstance(manifest.change, Merge) else []
         if [run.name for run in manifest.runs] != merged or set(kinds) - {ObjectClass.MERGED}:
-            raise damaged(where, "its list of data files does not match the files that it merged")
+            raise damaged(where, "the data files that it lists do not match the files that were merged")
         if manifest.sealed or manifest.parent is not None:
             raise damaged(where, "it contains fields that are only valid for a backup")
         return
     if kinds[-1:] == [ObjectClass.COMPANIONS]:
         kinds.pop()
     if kinds[:1] != [ObjectClass.BASE] or kinds[-1:] != [ObjectClass.ENTRIES]:
-        raise damaged(where, "its list of data files does not begin with a base file and end with a metadata file")
+        raise damaged(
+            where,
+            "its list of data files is invalid: the first must be a full backup file and the last must be a metadata file",
+        )
     if ObjectClass.COMPANIONS in kinds:
-        raise damaged(where, "its control-plane files are not in its last data file")
+        raise damaged(where, "the control-plane files are not stored in the backup's last data file")
 
 
 def _base64(fields: Fields) -> bytes:

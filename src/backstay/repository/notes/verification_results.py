@@ -23,7 +23,7 @@ LEVELS = ("listed", "intact", "authentic", "coherent", "rebuilt", "drilled")
 DRILLED = LEVELS[-1]
 """The level that requires a real etcd."""
 SAME_FILE = " on an identical file"
-"""Follows the etcd in `Fact.engine` if it was started only on the restore of another copy, which had the same SHA-256."""
+"""Follows the etcd in `Fact.engine` if it was started only on a restore from another repository, which had the same SHA-256."""
 
 PREFIX = "facts/"
 _NAME = re.compile(r"facts/[0-9]{8}/[0-9a-f]{16}")

@@ -47,8 +47,8 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
             why="every stored version of the object is already Terminating (since revision "
             f"{terminating.mod_revision} or earlier)",
             next_step=advice(
-                "use an older backup from another repository. If a version of the object in the Terminating state is "
-                "sufficient, choose a backup from `backstay list REPO`"
+                "use an older backup from another repository. Alternatively, if you can use the object in its "
+                "Terminating state, choose a backup from `backstay list REPO`"
             ),
         )
     raise errors.PointNotFound(
@@ -61,8 +61,8 @@ def _doubt(timeline: Timeline, name: str, item: KeyValue, state: State) -> str:
     """Why a restored cluster may delete the object again; empty if it does not."""
     if is_terminating(item) is None:
         return (
-            f"the value of `{name}` is encrypted or corrupt, so the object may already be Terminating at this restore "
-            f"point; it was last modified at revision {item.mod_revision}"
+            f"cannot check whether `{name}` was already Terminating at this restore point, because its value is "
+            f"encrypted or corrupt; it was last modified at revision {item.mod_revision}"
         )
     key = _namespace_key(item.key)
     namespace = None if key is None else KeyHistory(timeline, key).at(state)
@@ -107,13 +107,14 @@ def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Ve
             states.setdefault(version.version, f"{state.point.lineage}@{revision}")
     listed = ", ".join(f"version {number} until {at}" for number, at in list(states.items())[:_SHOWN])
     step = (
-        "choose a time before the deletion; to see when it began, run `backstay kube history` with --encryption-config"
+        "choose a time before the deletion; to find out when the deletion began, run `backstay kube history` with "
+        "--encryption-config"
     )
     if 1 in states:
         step += f"; `{fragment('--at {}', states[1])}` is known to precede the deletion"
     return errors.PointNotFound(
         f"cannot determine when the deletion of `{name}` began",
-        why="a deletion begins when the object enters the Terminating state, but these versions of the object are "
-        f"encrypted or corrupt and cannot be checked: {listed}",
+        why="backstay needs to find when the object entered the Terminating state, but cannot read these versions "
+        f"because they are encrypted or corrupt: {listed}",
         next_step=step,
     )

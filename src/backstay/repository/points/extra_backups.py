@@ -32,7 +32,10 @@ def extra_backup_warning(repository: Repository, point: Manifest) -> str:
     """What a person who expects last night's backup must know about `point`; empty unless it is an extra backup."""
     if not extra_backups(repository, [point]):
         return ""
-    warning = f"{point.id} is an extra (unscheduled) backup; if it was triggered by a deletion, it may not contain the deleted data"
+    warning = (
+        f"{point.id} is an extra (unscheduled) backup. It may have been triggered by a deletion, in which case the "
+        "deleted data may be missing from it"
+    )
     earlier = [other for other in read_catalogue(repository).of_cluster(point.cluster) if other.time < point.time]
     if not (regular := regular_backups(repository, earlier)):
         return warning

@@ -188,7 +188,7 @@ class PointReader:
                 raise self._unproven(f"`{reader.name}` does not continue from the previous file")
             at, state = footer.end, footer.after
         if at > self.facts.revision or state != self.facts.state_digest:
-            raise self._unproven(f"its files end at revision {at} and do not match the checksum stored with the backup")
+            raise self._unproven(f"the backup's data files end at revision {at} and do not match the stored checksum")
 
     def _proven(
         self, records: Iterable[StoredRecord], wanted: str, what: str, *, with_tombstones: bool = True

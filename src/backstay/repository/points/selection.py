@@ -53,7 +53,7 @@ _REVISION = re.compile(r"[0-9]{1,19}")
 _SECONDS = range(1_420_070_400, 2_000_000_000)
 """A number in this range may be a time in seconds since 1970, from the years 2015 to 2033."""
 _SHOWN = 3
-_BACK_UP = "run `backstay backup` on the archiving host, which may still have the missing changes"
+_BACK_UP = "run `backstay backup` on the host that archives changes, because it may not have uploaded all of them yet"
 _SOON = timedelta(seconds=30)
 _MOST_OFFSET = timedelta(hours=14)
 """No time zone is further ahead of UTC."""
@@ -385,8 +385,8 @@ def _require_unambiguous(found: Sequence[State], revision: int) -> None:
     if len({state.point.id for state in found}) < len(found):
         addresses = (fragment("--at {}", state.address(names_file=True)) for state in found)
         raise errors.Usage(
-            f"revision {revision} is ambiguous because the change archive has forked and its branches contain "
-            "different changes",
+            f"revision {revision} is ambiguous because the change archive contains diverging histories with different "
+            "changes at that revision",
             next_step="specify one of them: " + " or ".join(f"`{address}`" for address in addresses),
         )
     if len(found) > 1:
@@ -409,7 +409,7 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     _require_unambiguous(found, revision)
     if found:
         if (other := of_other_history(points, locked, found[0].point)) is not None:
-            purpose = f"check that revision {revision} does not occur twice, before and after a restore"
+            purpose = f"check that revision {revision} is unambiguous (revision numbers can repeat after a restore)"
             raise key_needed(repository, other, purpose, at=f"{found[0].point.id}@{revision}")
         return found[0]
     if locked:

@@ -127,7 +127,8 @@ def _make(
     if len(vanished) > _MOST_VANISHED:
         reason = (
             reason
-            or f"{len(vanished)} keys have been deleted since the last backup and the deletions were already compacted"
+            or f"{len(vanished)} keys were deleted after the last backup, and etcd has already compacted the history "
+            "of those deletions"
         )
     archived = None if memory is None else draft.archived(memory, source.revision)
     with NewRuns(repository, source, classification, tip.lineage, writer, archived) as new:

@@ -185,7 +185,8 @@ def vanished_since(
                 position += 1
             if position == count or mains[position] != main or marks[position] != mark:
                 raise HistoryDiffersError(
-                    f"the last backup is missing a change from revision {main}, even though it extends to revision {revision}"
+                    f"the last backup should contain all changes up to revision {revision}, but a change from "
+                    f"revision {main} is missing"
                 )
             if digests[position] != now.digests[at]:
                 raise HistoryDiffersError(f"the data at revision {main} differs from the last backup")
@@ -193,7 +194,7 @@ def vanished_since(
     dropped.extend(range(position, count))
     if dropped and mains[dropped[-1]] > compact_revision:
         raise HistoryDiffersError(
-            f"the cluster no longer has revision {mains[dropped[-1]]}, even though it was not compacted"
+            f"revision {mains[dropped[-1]]} is missing from etcd even though it has not been compacted"
         )
     if not dropped:
         return ()

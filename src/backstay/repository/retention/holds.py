@@ -288,7 +288,7 @@ def _require_trusted(repository: Repository, key: SigningKey, *, maintains: bool
     writer = repository.trust.writer(key.public)
     if writer is None or writer.revoked is not None or (maintains and not writer.maintains):
         raise errors.SigningKeyInvalid(
-            "this host is not authorised to change which backups are protected from deletion",
+            "this host is not authorised to add or remove deletion protection for backups",
             where=repository.store.location,
             why=f"this host's key is {key.public}",
             next_step=advice(

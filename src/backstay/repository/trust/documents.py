@@ -159,10 +159,10 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
         fields.format = FORMAT_1
     if fields.number("number") != number or fields.text("previous", f"({object_names.SHA256})?") != previous:
         raise errors.ChainBroken(
-            f"`{where}` (a version of the list of trusted hosts) has an incorrect version number or does not match "
-            "the hash of the previous version",
+            f"`{where}` is not a valid update to the list of trusted hosts: its version number is wrong, or it does "
+            "not link to the previous version",
             where=where,
-            next_step="find out who can write to the storage, and use another copy of the repository",
+            next_step="use another repository, and find out who has write access to this one",
         )
     trust = Trust(
         number,
@@ -186,7 +186,7 @@ def require_description(trust: Trust, description: bytes) -> None:
         raise errors.SignatureWrong(
             f"`{object_names.DESCRIPTION}` was modified after the recovery kit was replaced",
             where=object_names.DESCRIPTION,
-            next_step="find out who can write to the storage, and use another copy of the repository",
+            next_step="use another repository, and find out who has write access to this one",
         )
 
 

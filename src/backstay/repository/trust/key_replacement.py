@@ -122,9 +122,10 @@ def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> Non
     lacks_identity = bool(unopened) and not repository.has_used_identity
     if lacks_identity or not newest <= opened:
         raise errors.KeyUnavailable(
-            "the old keys remain valid because the new keys cannot decrypt the backups",
+            "the old keys were not revoked, because the new keys cannot decrypt the backups",
             where=repository.store.location,
-            why="granting access to new keys requires a key that can decrypt all backups, and none of the specified keys can",
+            why="to give the new keys access, backstay needs an existing private key that can decrypt all backups, "
+            "but none of the specified keys can do so",
             next_step="add --identity FILE with a private key that can decrypt the backups",
         )
 

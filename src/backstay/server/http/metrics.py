@@ -82,7 +82,10 @@ class Metrics:
         return [*self._stated(), *self._counted(), *self._calls(), *_process()]
 
     def _stated(self) -> Iterator[Metric]:
-        meaning = "Always 1; the labels show whether the Rust extension (native) or pure Python is in use, and why."
+        meaning = (
+            "Always 1; the labels show whether the server is using the Rust extension (native) or pure Python, and "
+            "the reason."
+        )
         labels = {"implementation": native.IMPLEMENTATION, "reason": native.absent or ""}
         yield _family("backstay_implementation", "gauge", meaning, [(labels, 1)])
         meaning = "Always 1; the label contains the cluster version."
@@ -102,7 +105,10 @@ class Metrics:
             for (kind, name, good), number in sorted(self._checks.items())
         )
         yield _family("etcd_server_healthchecks_total", "counter", "Total number of health checks performed.", checks)
-        meaning = "Always 1; the labels show the transport and, if it is not native, the reason."
+        meaning = (
+            "Always 1; the labels show which gRPC transport is in use and the reason for any fallback from the "
+            "native transport."
+        )
         yield _family("backstay_server_transport", "gauge", meaning, [(self._transport._asdict(), 1)])
         alarms = [({"alarm_type": alarm, "server_id": member}, 1) for alarm in self._statistics.alarms()]
         if alarms:

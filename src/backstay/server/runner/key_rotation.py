@@ -115,14 +115,14 @@ class KeyChange:
     def _finish(self, sealing: Sealing) -> None:
         if sealing.writers:
             message = (
-                "all values are now encrypted with the new key; you can remove older keys from the file, but keep a "
-                "copy of them for older backups"
+                "all values are now encrypted with the new key. You can remove the old keys from the key file, but "
+                "store them safely because older backups still require them"
             )
             _log.info(message, extra=fields(keys=sealing.writer_names))
         else:
             _log.info(
-                "all values are now stored in plain text; you can remove the keys from the file, but keep a copy of "
-                "them for older backups"
+                "all values are now stored in plain text. You can remove the keys from the key file, but store them "
+                "safely because older backups still require them"
             )
         self._end()
 

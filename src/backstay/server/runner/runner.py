@@ -323,8 +323,8 @@ class StoreRunner:
                 checkpoint(store)
         except (BackstayError, FormatError) as problem:
             _log.warning(
-                "etcd 3.4 would reject recently set passwords in this data directory, because the server could not "
-                "update the database file (%s)",
+                "failed to update the database file (%s); if you run etcd 3.4 on this data directory, it will reject "
+                "recently set passwords",
                 problem,
             )
 

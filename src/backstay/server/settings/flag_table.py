@@ -157,7 +157,7 @@ _CLUSTERING = (
         "initial-cluster-state",
         _TEXT,
         "new",
-        "Initial cluster state; `existing` prevents creating a new database.",
+        "Initial cluster state. If set to `existing`, the server does not create a new database.",
         choices=("new", "existing"),
     ),
     Flag(
@@ -203,7 +203,8 @@ _CLUSTERING = (
         "auto-compaction-retention",
         _TEXT,
         "0",
-        "History to retain, in hours, as a duration or in revisions (0 to disable auto-compaction).",
+        "Amount of history that auto-compaction retains: a number of hours, a duration or a number of revisions (0 "
+        "to disable).",
     ),
     Flag("auto-compaction-mode", _TEXT, "periodic", "Auto-compaction mode: periodic or revision."),
     Flag(
@@ -226,7 +227,12 @@ _SECURITY = (
     Flag("client-key-file", _TEXT, "", "Used for peer connections.", _ACCEPTED, _NO_PEERS),
     Flag("client-crl-file", _TEXT, "", "Path to the client certificate revocation list."),
     Flag("client-cert-allowed-hostname", _WORDS, "", "Allowed host names for client certificates."),
-    Flag("trusted-ca-file", _TEXT, "", "Path to the CA for client certificates; makes client certificates mandatory."),
+    Flag(
+        "trusted-ca-file",
+        _TEXT,
+        "",
+        "Path to the CA that signs client certificates. If set, clients must present a certificate.",
+    ),
     Flag("auto-tls", _SWITCH, "false", "Use TLS with a self-signed certificate."),
     Flag("peer-cert-file", _TEXT, "", "Path to the peer certificate.", _ACCEPTED, _NO_PEERS),
     Flag("peer-key-file", _TEXT, "", "Path to the peer private key.", _ACCEPTED, _NO_PEERS),

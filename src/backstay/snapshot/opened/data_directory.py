@@ -104,8 +104,8 @@ def _without_wal(path: Path, database: Path, wal_directory: Path) -> errors.Back
         where=str(path),
         why=f"`{wal_directory}` contains no WAL files, and the database alone may be missing the latest writes",
         next_step=advice(
-            "if etcd was started with --wal-dir, specify that directory with --source-wal-dir. Otherwise, use `{}` "
-            "as the source instead of the directory; restoring it requires --skip-hash-check",
+            "if etcd was started with --wal-dir, specify that directory with --source-wal-dir. Otherwise, specify "
+            "the database file `{}` instead of the directory, and add --skip-hash-check if you are restoring it",
             database,
         ),
     )
@@ -262,7 +262,9 @@ def lost_passwords(state: StoreState) -> list[Finding]:
     """A finding for each user whose password was set by an applied entry of etcd 3.4."""
     users = state.access.users
     return [
-        PASSWORD_LOST.at(f"user {name}", "cannot log in because the WAL contains the new password but not its hash")
+        PASSWORD_LOST.at(
+            f"user {name}", "login is not possible because the WAL contains the new password but not the password hash"
+        )
         for name in dict.fromkeys(state.access.unhashed)
         if name in users and not users[name].password
     ]

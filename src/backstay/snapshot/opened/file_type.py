@@ -107,10 +107,10 @@ def is_unfinished(name: str) -> bool:
 
 
 def other_copy(name: str) -> str:
-    """The next step for a damaged file. Another copy does not help if the file was never finished."""
+    """The next step for a damaged file. A different copy does not help if the file was never finished."""
     if is_unfinished(name):
         return "use the latest complete backup, because the process that wrote this one was interrupted"
-    return "use another copy of the file"
+    return "use a different copy of the file"
 
 
 def last_resort(path: Word) -> str:

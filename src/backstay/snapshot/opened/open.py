@@ -4,7 +4,7 @@
     open_file(path)      a file
 
 If the file is of another known kind, the error names that kind. Otherwise, users would think that their snapshot is damaged, and
-search for another copy.
+search for a different copy.
 """
 
 import os
@@ -89,7 +89,8 @@ def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking |
             raise errors.FormatInvalid(
                 f"`{shown(path)}` is empty",
                 where=shown(path),
-                next_step="the backup failed or the disk was full: use the previous backup or another copy",
+                next_step="use the previous backup or a different copy of this file, because the backup failed or "
+                "the disk was full",
             )
         try:
             store = OpenedStore(path, open_database(file.buffer), [file], place=Path(f"/dev/fd/{file.descriptor}"))

@@ -28,8 +28,8 @@ from backstay.snapshot.restore.wal import LOG_NAME
 
 DIRECTORY_MODE = 0o700
 _BESIDE = (
-    "restore to a new directory instead, and do not move the data while etcd may be running. On a control-plane "
-    "host, `sudo backstay recover --from FILE` stops etcd first and keeps the old data"
+    "restore to a new directory, and do not move the existing data while etcd may be running. On a control-plane "
+    "host, you can instead run `sudo backstay recover --from FILE`, which stops etcd first and keeps the old data"
 )
 _OF_FILE_SYSTEMS = {"lost+found"}
 

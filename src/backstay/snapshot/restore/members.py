@@ -98,7 +98,7 @@ def new_cluster(initial_cluster: str = f"{DEFAULT_NAME}={DEFAULT_PEER_URLS}", to
     identifiers = [member.id for member in members]
     if 0 in identifiers or len(set(identifiers)) < len(identifiers):
         raise errors.MembershipInvalid(
-            "two members would have the same ID, or one would have ID 0",
+            "the computed member IDs are invalid: two of them are identical, or one is 0",
             where="--initial-cluster",
             next_step="specify a different --initial-cluster-token, which is used to compute the IDs",
         )

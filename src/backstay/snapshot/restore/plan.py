@@ -204,7 +204,8 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
     done = [f"a new cluster with these members: {names} (in the backup: {', '.join(facts.member_names) or 'none'})"]
     if cluster.removed:
         done.append(
-            f"the old members cannot join the new cluster, which lists {counted(len(cluster.removed), 'member ID')} as removed"
+            "the old members cannot join the new cluster, because it records "
+            f"{counted(len(cluster.removed), 'member ID')} as removed"
         )
     if bump:
         why = ""
@@ -223,7 +224,7 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
     done += describe_dropped(facts.lease_groups, changes.dropped_ttl)
     if _recreated(facts, changes):
         done.append(
-            f"{counted(len(facts.missing_leases), 'lease')} missing from the source: recreated with a TTL of "
+            f"recreated {counted(len(facts.missing_leases), 'lease')} missing from the source with a TTL of "
             f"{MISSING_LEASE_SECONDS} seconds, because the attached keys would otherwise never expire"
         )
     if changes.clear_alarms and facts.alarms:
@@ -271,16 +272,16 @@ def _notices(
     with_keys = [group for group in facts.lease_groups if group.key_count]
     if with_keys and offers_options and changes.leases is not LeaseTreatment.DROP_KEYS:
         notices.append(
-            "locks and leader keys revert to the owners that held them in the source, even if another client has "
-            f"acquired them since: the source contains {describe_leases(with_keys)}. Use --lease drop-keys to delete "
-            "these keys"
+            f"the restored data contains {describe_leases(with_keys)}. Any locks and leader election keys will revert "
+            "to their previous owners, even if another client has acquired them since. To delete the keys that are "
+            "attached to leases, use --lease drop-keys"
         )
     if facts.trailer is Trailer.NOT_COMPARED:
         notices.append("the snapshot's SHA-256 checksum was not verified (--skip-hash-check)")
     elif facts.trailer is Trailer.MISSING and not facts.is_directory:
         notices.append(
-            "the file has no SHA-256 checksum, so it may be a copy of `member/snap/db`; writes that were only in the "
-            "WAL are not restored"
+            "the file has no SHA-256 checksum, so it may be a copy of `member/snap/db`. In that case, recent writes "
+            "that existed only in the WAL are not restored"
         )
     if not bump:
         notices.append(_revision_notice(facts, offers_options=offers_options))

@@ -62,7 +62,9 @@ def unproven(log: MemberLog, why: str, next_step: str = "") -> BackstayError:
 def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
     """Check the rules 1 to 3. Raises `RollForwardUnproven`, and `FormatError` if the backup is damaged."""
     if backup.item(schema.META, schema.SALVAGED) is not None:
-        raise unproven(log, "the backup was salvaged, so it may be missing records that later writes depend on")
+        raise unproven(
+            log, "the backup was salvaged from a corrupt file, so it may be missing records that later writes depend on"
+        )
     index = consistent_index(backup.database)
     stretch = log.stretch_with(index)
     if stretch is None:
@@ -116,8 +118,8 @@ def check_first_write(proof: Proof, log: MemberLog, start: int, value: bytes) ->
     ):
         raise unproven(
             log,
-            f"an etcd 3.4 backup does not record whether lease {lease:x} existed at the time of the first write "
-            "after the backup",
+            f"the backup was taken from etcd 3.4, so backstay cannot determine whether lease {lease:x} existed when "
+            "the first write after the backup was applied",
         )
 
 
@@ -191,17 +193,20 @@ def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restor
     if overlap.contradiction:
         return f"the history in the WAL differs from the backup: {overlap.contradiction}"
     if overlap.unexplained or overlap.is_excused or overlap.missing > overlap.confirmed:
-        return "the WAL contains writes that predate the backup but are missing from it"
+        return "the WAL contains writes from before the backup was taken, but the backup does not include them"
     if is_identified:
         return ""
     if not overlap.confirmed:
-        return "the WAL contains no writes that predate the backup, so the two cannot be compared"
+        return "the WAL and the backup cannot be compared because the WAL does not contain any writes from before the backup"
     if is_restored and overlap.lowest_start <= EMPTY_STORE:
-        return "the WAL starts with a restore, but the backup may not contain any data from before that restore"
+        return (
+            "the WAL belongs to a restored cluster, and the backup may not contain any of the restored data, so "
+            "backstay cannot confirm that they match"
+        )
     if not overlap.is_distinctive(_later(stretch, index)):
         return (
-            "the only writes that the WAL and the backup have in common are repetitive or very short, so they could "
-            "also come from another cluster"
+            "the writes that appear in both the WAL and the backup are too short or repetitive to confirm that both "
+            "come from the same cluster"
         )
     return ""
 

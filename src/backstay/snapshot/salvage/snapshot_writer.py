@@ -90,5 +90,5 @@ def _refuse_unsound(written: Path, target: Path, progress: Progress) -> None:
             "the salvaged file failed verification and was deleted",
             where=str(target),
             why="\n".join(wrong[:5]),
-            next_step="salvage another copy of the corrupt file, or restore an older snapshot",
+            next_step="run the salvage on a different copy of the corrupt file, or restore an older snapshot",
         )

@@ -65,7 +65,9 @@ def answers_only_of(member_id: MemberId, ask: Callable[[Revision], HashKV]) -> C
     def asked(revision: Revision) -> HashKV:
         answer = ask(revision)
         if answer.member_id not in (None, 0, member_id):
-            why = f"this address is served by member {hex_id(answer.member_id)} instead of member {hex_id(member_id)}"
+            why = (
+                f"expected member {hex_id(member_id)} at this address, but member {hex_id(answer.member_id)} responded"
+            )
             raise errors.RequestRefused(
                 f"cannot compare the snapshot with member {hex_id(member_id)} because its address points to a different member",
                 why=why,

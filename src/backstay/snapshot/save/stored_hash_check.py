@@ -108,7 +108,7 @@ def _clients(members: Sequence[HashSource]) -> dict[MemberId, Client]:
 def _comparison(member: HashSource, confirmed: set[MemberId]) -> Comparison:
     if member.member_id in confirmed:
         return Comparison(member.endpoint, member.member_id, Verdict.SAME)
-    why = "it has no comparable compaction hash and was last compared less than a day ago"
+    why = "it was already compared within the last day, and it has no stored compaction hash to use for a quick check"
     return Comparison(member.endpoint, member.member_id, Verdict.NOT_COMPARED, why)
 
 

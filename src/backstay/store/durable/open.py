@@ -223,7 +223,7 @@ def _without_version_gaps(
         close_version_gaps(database, path, locks, disk)
     except (errors.TargetFull, errors.TargetUnwritable) as problem:
         return database, [GAPS_LEFT.at(DATABASE, f"the file could not be rewritten: {problem.what}")]
-    _log.info("closed the version gaps left by an earlier release in %s", path)
+    _log.info("repaired the gaps in key versions that an earlier release left in %s", path)
     state.index.compact(stored_compact_revision(database))  # the index must not name records that the new file lacks
     mended = open_base(path)
     state.base = Base(mended)
@@ -396,7 +396,10 @@ def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, give
     step = "add --encryption-config with the key file for this database"
     if sealing is not None:
         words = options("--without-key", names)
-        step = f"add the key back to the file or, if it is permanently lost, add{words} to start without these values"
+        step = (
+            f"add the missing key back to the key file. If the key is permanently lost, add{words} to start the "
+            "server without these values"
+        )
     raise errors.StoreKeyMissing(
         f"values in `{directory}` are encrypted with the {plural(len(names), 'key')} {' and '.join(names)}",
         where=str(directory),

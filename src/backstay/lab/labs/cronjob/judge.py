@@ -46,7 +46,9 @@ def why_not_saved(scene: Scene) -> str:
             "the job reports success without saving a backup, because a pipeline returns the exit status of its last "
             "command, which is tee"
         )
-    return "no run has saved today's state yet; to start one, run: kubectl create job try --from=cronjob/etcd-backup"
+    return (
+        "the job has not saved today's data yet; to run it now, use: kubectl create job try --from=cronjob/etcd-backup"
+    )
 
 
 def _status_file(path: Path) -> str:
@@ -92,13 +94,13 @@ def one_was_left(scene: Scene) -> str:
     if not file_status.exists(mark := scene.place.behind / NONE_LEFT):
         return ""
     return (
-        f"at {mark.read_text()} no valid backup was left, because the old ones were deleted before a new one existed. "
-        "Run `lab reset`, and stop the job first"
+        f"at {mark.read_text()} no valid backup was left, because the job deleted the old backups before saving a new "
+        "one. Run `lab reset`, and this time stop the job before you fix it"
     )
 
 
 FACTS = (
-    Fact("the job has saved a complete backup of today's state", why_not_saved),
+    Fact("the job has saved a complete backup of today's data", why_not_saved),
     Fact("when etcd is down, the job fails and does not delete any backups", fails_loudly),
     Fact("a valid backup existed at all times", one_was_left, is_kept=True, still_safe="the old backups still exist"),
 )

@@ -33,7 +33,7 @@ def saved(scene: Scene) -> str:
     if problem := problem_of(path):
         return f"{SAVED} is not a complete snapshot: {problem}"
     if str(scene.truth["marker"]).encode() not in (value_in(path, MARKER) or b""):
-        return f"{SAVED} does not contain today's state of this etcd; save the snapshot again"
+        return f"{SAVED} does not contain this etcd's current data; save the snapshot again"
     return ""
 
 

@@ -66,7 +66,7 @@ def is_saved_again(scene: Scene) -> str:
         and not path.is_relative_to(scene.path(DISK))
     ]  # fmt: skip
     if not newer:
-        return "no backup has been taken since the repair, so another failure would also undo the repair"
+        return "no backup has been taken since the repair, so the repaired data would be lost if etcd failed again"
     problem = problem_of(max(newer, key=lambda path: path.stat().st_mtime))
     return f"the new backup failed verification: {problem}" if problem else ""
 

@@ -21,7 +21,7 @@ def answer(scene: Scene, word: str) -> str:
     if "06" in word.rpartition("-")[2][:2]:
         return "That file passes verification but contains 0 keys: it is a valid snapshot taken after etcd was wiped."
     if "18" in word.rpartition("-")[2][:2] or "tape" in word:
-        return "The tape is clean, but a newer file also contains the cluster's data."
+        return "The tape backup is not compromised, but there is a newer file that also contains the cluster's data."
     return (
         "That is not the file. Check how many keys each file contains:  for f in tape/*.db backups/*.db; do etcdutl "
         "snapshot status $f; done"
@@ -41,7 +41,9 @@ def why_not_back(scene: Scene) -> str:
     if len(lasting(values)) < 10:
         return "etcd is healthy but almost empty: the newest file passes verification but contains 0 keys"
     if ORDERS not in values:
-        return "this is the data from the tape, which is clean but is missing the last order placed before 02:00"
+        return (
+            "this is the data from the tape, which is not compromised but is missing the last order placed before 02:00"
+        )
     return why_not_state_of(scene, {**scene.truth["values"], **_binding(values)}, "02:00")
 
 
