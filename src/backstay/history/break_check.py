@@ -261,5 +261,8 @@ class BreakCheck:
 def _unheld_finding(found: Compared, problem: errors.BackstayError) -> Finding:
     if found.broken is None:
         return BACKUP_UNCOMPARED.at(found.new.name, f"it was not compared with the previous backup: {problem}")
-    evidence = f"after this backup, {found.broken}; a hold could not be placed on it, and the next backup will retry: {problem}"
+    evidence = (
+        f"after this backup, {found.broken}. backstay could not protect the backup with a hold and will try again "
+        f"during the next backup: {problem}"
+    )
     return HISTORY_BREAK.at(found.previous, evidence)

@@ -19,8 +19,8 @@ lazy from backstay.history.ledger import Compared, KnownBreaks, Ledger
 lazy from backstay.history.releases import apply_recoveries
 
 _AFTER_UNHELD_BREAK = (
-    "to recover the data, run `sudo backstay recover` on an etcd host; if the change was intentional, take a backup "
-    "and then remove the hold that it creates"
+    "to recover the data, run `sudo backstay recover` on an etcd host. If the change was intentional, take a backup, "
+    "which puts the previous backup on hold, and then remove that hold"
 )
 
 
@@ -63,7 +63,9 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
             has_witness(ledger.backups(), previous, last.members) for last in memory.remembered[-1:]
         ):
             return []
-    evidence = f"after backup {previous}, {why}; the next backup will place a hold on it"
+    evidence = (
+        f"after backup {previous}, {why}; the next backup run will put that backup on hold to protect it from deletion"
+    )
     return [HISTORY_BREAK.at(place, evidence, remedy=_AFTER_UNHELD_BREAK)]
 
 

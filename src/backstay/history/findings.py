@@ -47,7 +47,8 @@ def uncompared_findings(
 def _uncompared_finding(place: str, kept: KeptBackup, release: str) -> Finding:
     finding = BACKUP_UNCOMPARED.at(
         place,
-        f"etcd may have lost data, and no later backup was compared with {kept.name} from {kept.since:%Y-%m-%d %H:%M} UTC",
+        f"etcd may have lost data since {kept.name} was taken at {kept.since:%Y-%m-%d %H:%M} UTC. This could not be "
+        "confirmed because that backup has not been compared with a later one",
         remedy=advice(
             "compare it with etcd by running `sudo backstay recover --plan --identity FILE` on an etcd host; if no "
             "data is missing, {}",
@@ -61,7 +62,10 @@ def forgetful_findings(place: str, backups: Sequence[StoredBackup]) -> tuple[Fin
     """A finding if the host of the newest `backups` of a cluster loses its state directory again and again."""
     if (count := forgotten_in_a_row(backups)) <= _MOST_FIRST_BACKUPS:
         return ()
-    evidence = f"the host had no record of an earlier backup in its last {count} runs, so data loss may go undetected"
+    evidence = (
+        f"data loss may go undetected because, in its last {count} runs, this host had no record of an earlier backup "
+        "to compare with"
+    )
     remedy = (
         "preserve the state directory between runs by putting it on a persistent volume and setting "
         "BACKSTAY_STATE_DIR to its path"

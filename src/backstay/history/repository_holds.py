@@ -47,7 +47,9 @@ def hold_findings(
 def _unreadable_finding(name: str, problem: errors.BackstayError) -> Finding:
     repair = suggest(OWN, "backstay repair {} --dry-run", name)
     return HISTORY_BREAK.at(
-        name, f"cannot read a hold that may have been placed for a history break: {problem}", remedy=f"run `{repair}`"
+        name,
+        f"cannot read a hold that may be protecting a backup taken before a data loss: {problem}",
+        remedy=f"run `{repair}`",
     )
 
 

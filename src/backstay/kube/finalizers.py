@@ -27,8 +27,8 @@ _CONSEQUENCES = {
     "foregroundDeletion": "Kubernetes deletes the objects that it owns",
     "orphan": "the objects that it owns are orphaned",
     "customresourcecleanup.apiextensions.k8s.io": "Kubernetes deletes every object of this type",
-    "kubernetes.io/pvc-protection": "it is deleted once no pod uses it, and so is its data if the reclaim policy is Delete",
-    "kubernetes.io/pv-protection": "it is deleted with its PVC, and so is its data if the reclaim policy is Delete",
+    "kubernetes.io/pvc-protection": "it will be deleted once no pod uses it, along with its data if the reclaim policy is Delete",
+    "kubernetes.io/pv-protection": "it will be deleted with its PVC, along with its data if the reclaim policy is Delete",
     "external-provisioner.volume.kubernetes.io/finalizer": "if the reclaim policy is Delete, the storage driver deletes the data",
     "service.kubernetes.io/load-balancer-cleanup": "the cloud provider deletes the load balancer and releases its address",
     "batch.kubernetes.io/job-tracking": "it is deleted once its Job has recorded its status",
@@ -36,8 +36,8 @@ _CONSEQUENCES = {
     "resources-finalizer.argocd.argoproj.io": "if Argo CD is running, it deletes everything that the application deployed",
 }
 _UNKNOWN = (
-    "if the finalizer's controller is running, it deletes the resources that the object represents, possibly outside "
-    "the cluster"
+    "if the finalizer's controller is running, it will delete the resources that this object manages, which may be "
+    "outside the cluster"
 )
 
 

@@ -75,8 +75,8 @@ class Tier:
             )
         if self.archive is not None and self.archive.length > self.keep.length:
             raise ValueError(
-                f"a change archive of {self.archive} requires backups to be kept for {self.archive}, but they are "
-                f"kept for only {self.keep}"
+                "backups are needed to restore from the change archive, so they must be kept at least as long as the "
+                f"archive ({self.archive}); set a retention of {self.archive} or more instead of {self.keep}"
             )
 
     def keeping_changes(self, period: Period) -> Tier:

@@ -175,7 +175,7 @@ def refuse_emptying(losses: Sequence[RollbackLoss], typed: str) -> None:
     raise errors.RollbackRefused(
         "nothing was changed because there is no old data to roll back to",
         where=losses[0].id,
-        why="the data directory contained no keys before this recovery, so a rollback would leave etcd empty",
+        why="a rollback would leave etcd empty because the data directory did not contain any keys before this recovery",
         next_step="to restore different data, run a new recovery with --from or --at"
         + (anyway if OldData.EMPTY in found else ""),
     )
@@ -226,7 +226,8 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
     """
     now = "restart this host with its current data" if has_ended else "finish that recovery"
     return errors.RollbackRefused(
-        f"`{plan.cluster_name}` took part in recovery {plan.id}, so you must specify whether to roll back that recovery",
+        f"`{plan.cluster_name}` was part of an earlier recovery ({plan.id}), so you must specify whether to roll back "
+        "that recovery as well",
         where=str(plan.data_directory),
         why="rolling it back restores the data from before the recovery and discards all later writes",
         next_step=advice(

@@ -135,9 +135,9 @@ def stop_order_warning(facts: HostFacts, clock: Clock) -> str:
     if serves_reads(with_short_deadline([etcd.endpoint], etcd.credentials), clock=clock):
         return ""
     return (
-        "this may be the last running member that has data. Stop the members that have lost their data first, "
-        "because they can form an empty cluster as soon as this one stops. With --hosts, backstay stops them in the "
-        "correct order"
+        "this may be the last running member that has data. If it stops first, the members that have lost their data "
+        "can form an empty cluster, so stop those members before this one. With --hosts, backstay stops the members "
+        "in the correct order"
     )
 
 
@@ -145,8 +145,8 @@ def _rollback_notice(recovered: str, founder: str) -> str:
     if founder:
         return advice(
             "the control plane on this host will remain stopped until {} has created the new cluster and this host "
-            "has joined it; if {} cannot create it, run `backstay recover --rollback` for instructions on restarting "
-            "this host",
+            "has joined it. If {} cannot create the cluster, run `backstay recover --rollback` for instructions on "
+            "restarting this host",
             founder,
             founder,
         )

@@ -79,8 +79,8 @@ def read_receiver(text: str) -> Receiver:
             )
         if _HEARTBEATS.search(text):
             raise ValueError(
-                "this is a heartbeat URL, which expects a request after each successful backup, but alerts are sent "
-                "on failure"
+                "this is a heartbeat URL, which expects a request after each successful backup; `alert` sends a "
+                "request only when there is a problem to report"
             )
         return Receiver(hook=hook["address"], service=_service(hook["service"], hook["address"]))
     if text.startswith("/"):

@@ -93,7 +93,7 @@ COPY_FAILURES = Metric(
 )
 COPIES_MISSING = Metric(
     "backstay_copies_missing",
-    "Number of unmet requirements of the 3-2-1 backup rule, counting only repositories that are up to date.",
+    "Number of 3-2-1 backup rule requirements that are not met. Only repositories that are up to date are counted.",
     _CLUSTER,
 )
 LAST_VERIFIED = Metric(
@@ -103,7 +103,8 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Oldest verification time in the repository. Every backup has been created or verified since this time.",
+    "Time of the least recent backup verification in the repository. All of its backups have been created or "
+    "verified since this time.",
     _COPY,
 )
 RTO_MEASURED = Metric(
@@ -139,8 +140,8 @@ ARCHIVE_HOLES = Metric(
 )
 TROUBLE = Metric(
     "backstay_trouble",
-    "Set to 1 for each problem that `backstay status` reports, identified by the `code` label. The underlying error, "
-    "if any, is exported as a separate series.",
+    "Set to 1 for each problem that `backstay status` reports, identified by the `code` label. If the problem was "
+    "caused by an error, that error is exported as a separate series.",
     ("cluster", "copy", "code"),
 )
 ETCD_CHECKED = Metric(

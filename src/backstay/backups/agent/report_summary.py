@@ -101,7 +101,7 @@ def overall_text(reports: Sequence[Report]) -> str:
     """The first sentence about several clusters, without a full stop."""
     now = headline_of([report.status for report in reports])
     troubled = sum(bool(report.incidents) for report in reports)
-    return f"{now} now; {troubled or 'none'} had a recorded incident {period_text(reports[0])}"
+    return f"{now} now; {troubled or 'none'} of the clusters had a recorded incident {period_text(reports[0])}"
 
 
 def caveats(report: Report) -> Iterator[str]:
@@ -176,9 +176,9 @@ def event_text(event: Event, report: Report) -> str:
         case EventKind.SLOW_DRILL:
             return f"{counted(event.count, 'drill')}{where} exceeded the RTO, taking up to {took}"
         case EventKind.BREAK if _is_suspicion(event):
-            return "mass deletion of keys; a hold was placed on the preceding backup"
+            return "many keys were deleted at once, so the preceding backup was put on hold to prevent it from expiring"
         case EventKind.BREAK:
-            return f"{', '.join(event.results)}; a hold was placed on the preceding backup"
+            return f"{', '.join(event.results)}; the preceding backup was put on hold to prevent it from expiring"
         case EventKind.RECOVERY if event.results[0] in _RECOVERIES:
             return (
                 f"the cluster {_RECOVERIES[event.results[0]]}{f' in {took}' if took else ''}{_loss_text(event, report)}"

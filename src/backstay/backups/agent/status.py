@@ -539,7 +539,9 @@ def _copy_findings(
     if state.disputed:
         found.append(
             POINTS_DISPUTED.at(
-                copy.name, f"backups marked or listed as deleted: {state.disputed}; other backups: {state.points}"
+                copy.name,
+                f"number of backups that are marked or listed as deleted: {state.disputed}; number of other backups: "
+                f"{state.points}",
             )
         )
     if state.name_conflict:
@@ -558,13 +560,13 @@ def _copy_findings(
         drill = state.failed_drill
         found.append(
             DRILL_FAILED.at(
-                copy.name, f"backup {drill.point} failed a drill with {drill.engine} on {drill.time:%Y-%m-%d}"
+                copy.name, f"backup {drill.point} failed a restore test with {drill.engine} on {drill.time:%Y-%m-%d}"
             )
         )
     for point, sentence in state.left_behind:
         remedy = (
-            "if etcd has not lost any data since then, allow the backup to expire with `backstay hold remove REPO {} "
-            "--reason TEXT`"
+            "if you are sure that etcd has not lost data since this backup, allow it to expire with `backstay hold "
+            "remove REPO {} --reason TEXT`"
         )
         found.append(BACKUP_LEFT_BEHIND.at(copy.name, sentence, remedy=advice(remedy, point)))
     if state.archive_gap:

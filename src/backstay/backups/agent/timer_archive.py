@@ -216,7 +216,7 @@ class TimerArchive:
             state = copy.state_of(repository)
             root = newest_root(archive_directory(state.directory, copy.cluster))
             if root is None and not state.lineage(copy.cluster):  # a pod without a state would restart in every run
-                return replace(before, paused="this host has no record of a base backup for the changes")
+                return replace(before, paused="this host has no record of a backup from which archiving can continue")
             if root is None:
                 return self._end(
                     copy, before, HistoryEndsError("no backup has been taken since `keep_changes` was set")

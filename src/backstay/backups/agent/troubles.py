@@ -170,7 +170,7 @@ def of_failed_run(finding: Finding, copies: Iterable[str]) -> Trouble:
 
 def of_interruption(copies: Iterable[str]) -> Trouble:
     """The trouble of a run that has ended during its maintenance."""
-    evidence = "the run was interrupted during a drill or while deleting expired backups"
+    evidence = "the run was interrupted during a restore test or while deleting expired backups"
     return Trouble.of([Problem(code=INTERRUPTED, evidence=evidence, remedy=RUN_KILLED.remedy)], copies)
 
 

@@ -50,8 +50,8 @@ class KeyCheck:
             elif served is not None or name not in self._of_clients:
                 self._of_clients.discard(name)
                 raise HistoryEndsError(
-                    f"revision {record.main} contains a value encrypted with key {name}, which is not listed in the "
-                    "last backup"
+                    f"revision {record.main} contains a value encrypted with key {name}, but the last backup does not "
+                    "list that encryption key"
                 )
 
 

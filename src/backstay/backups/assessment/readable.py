@@ -97,7 +97,7 @@ def _finding(lost: Mapping[str, ValueGroup], server: HostKeys | None, settings: 
     elif server.path:
         step = advice(
             "do not restart the API servers, because they may still have the key in memory. Run `sudo backstay "
-            "doctor` to find a backup that contains the key and print the command that restores it to {}",
+            "doctor`, which looks for a backup that contains the key and prints the command to restore it to {}",
             server.path,
         )
     else:

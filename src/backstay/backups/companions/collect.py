@@ -202,8 +202,8 @@ def _of_missing(place: Place) -> Finding:
         place.pattern,
         f"this file is referenced by {place.named_by} but does not exist{loss}",
         remedy="restore the file, or run the backup on a host that has it. If backstay runs in a pod, add the path "
-        "to `companions` in backstay.toml so that it is mounted. If the file is not needed for a restore, add its "
-        "path to `given_up` instead",
+        "to `companions` in backstay.toml so that it is mounted. If the file is not needed for a restore, exclude it "
+        "by adding its path to `given_up`",
     )
 
 
@@ -212,8 +212,8 @@ def _of_truncated(file: CompanionFile) -> Finding:
         file.listed.path,
         "the file is empty or truncated, so the backup does not contain a usable copy",
         remedy="do not restart the control plane, because it may still have the file's content in memory. Restore "
-        "the file from another host or an earlier backup. If it is not needed for a restore, add its path to "
-        "`given_up` in backstay.toml",
+        "the file from another host or an earlier backup. If it is not needed for a restore, exclude it by adding "
+        "its path to `given_up` in backstay.toml",
     )
 
 
@@ -221,8 +221,8 @@ def _of_too_large(place: Place) -> Finding:
     return COMPANION_LEFT_OUT.at(
         place.pattern,
         f"this directory is mounted by {place.named_by} but is too large to be included automatically",
-        remedy="in backstay.toml, add the files that are needed for a restore to `companions`, or add the directory "
-        "to `given_up`",
+        remedy="in backstay.toml, add the files that are needed for a restore to `companions`, or exclude the "
+        "directory by adding it to `given_up`",
     )
 
 

@@ -21,8 +21,8 @@ def deletion_notices(
     for listed in list_deletions(earlier, "", "")[:MOST_SHOWN]:
         at = fragment("--at {}", listed.deletion.state)
         yield (
-            f"this data does not contain the deleted {listed.what}; use `{at}` to select its last state, here or in "
-            "`kube restore`"
+            f"this data does not contain the deleted {listed.what}; to select the restore point just before the "
+            f"deletion, add `{at}` to this command or to `kube restore`"
         )
 
 

@@ -88,20 +88,20 @@ class ListedDeletion:
     def _protection(self, now: datetime) -> str:
         deletion = self.deletion
         if deletion.was_emptied:
-            return "Its objects were deleted first, so their last changes may be missing."
+            return "Its objects were deleted before it was, so their latest changes may not have been backed up."
         if deletion.saved is not None and now.timestamp() < deletion.saved.until:
             return f"It can be restored until {day_text(as_time(deletion.saved.until), now)}."
         if deletion.saved is not None and deletion.is_held:
-            return "It can be restored for as long as the preceding backup is on hold."
+            return "It can be restored for as long as the preceding backup is on hold (protected from deletion)."
         if not deletion.needs_backup or deletion.is_compacted:
             return "It exists in an earlier backup, which may not include its last changes."
         if deletion.has_failed and deletion.revision is not None:
             return advice(
-                "Its last state could NOT be backed up, and etcd will compact it within minutes. Run `backstay "
+                "Its last version could NOT be backed up, and etcd will compact it within minutes. Run `backstay "
                 "snapshot save FILE` now; the snapshot will contain it at revision {}.",
                 deletion.revision,
             )
-        return "etcd retains its last state for a few minutes, and the next run will back it up."
+        return "etcd retains its last version for a few minutes, and the next run will back it up."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

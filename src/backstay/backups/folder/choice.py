@@ -182,9 +182,9 @@ def _oldest_first(files: Sequence[SnapshotFile], cluster: Cluster, folder: str) 
         one, other = cluster.forks[0]
         raise errors.Usage(
             f"cannot determine the latest snapshot in `{folder}`",
-            why=f"the name {unclear[-1].path.name} does not contain an unambiguous date, and the files cannot be "
-            f"ordered by revision because the histories of {one.name} and {other.name} have diverged, as happens "
-            "after a restore",
+            why=f"cannot determine the order of the files: the name {unclear[-1].path.name} does not contain an "
+            f"unambiguous date, and revisions cannot be used because the histories of {one.name} and {other.name} "
+            "have diverged (this happens after a restore)",
             next_step=f"specify a file instead of the directory; `{suggest(OWN, 'backstay list {}', folder)}` lists the files",
         )
     for file in undated:

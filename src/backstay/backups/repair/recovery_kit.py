@@ -53,8 +53,8 @@ def open_remains(
     state.require_seen(repository)
     unchecked += [f"`{gap}` is missing from the signed list of backups" for gap in gaps]
     unchecked.append(
-        "files in this repository were deleted or corrupted, possibly by a lifecycle rule, so backstay could not "
-        "check whether newer backups or key revocations are also missing"
+        "files in this repository were deleted or corrupted, possibly by a bucket lifecycle rule, so backstay could "
+        "not check whether newer backups or key revocations are also missing"
     )
     repository.unchecked = tuple(unchecked)
     return repository

@@ -156,13 +156,16 @@ def _drill(
             comparisons, notes = _ask(options, data_dir, scratch, result, resources, clock, watch)
         else:
             notes = (
-                "no etcd binary was found in PATH, in running processes or in a trusted container image (reading "
-                "images requires root), so the restored file was verified (structure, records and HashKV) but not "
-                "tested with etcd",
+                "the restored file was verified (structure, records and HashKV), but it was not tested with etcd "
+                "because no etcd binary was found. backstay searched PATH, running processes and trusted container "
+                "images (reading images requires root)",
                 f"to install etcd, {HOW_TO_GET_ETCD}",
             )
     if plan.encrypted_with:
-        notes += (encryption_notice(plan.encrypted_with), "the drill did not check that you still have the key file")
+        notes += (
+            encryption_notice(plan.encrypted_with),
+            "the restore test did not check that you still have the key file",
+        )
     passed = all(answer.agrees for answer in (*recorded, *comparisons))
     answered = any(comparison.answered is not None for comparison in comparisons)
     if passed and answered and options.program is not None and options.state_directory is not None:
@@ -201,7 +204,7 @@ def _require_memory(keys: int) -> None:
     available = available_memory()
     if 0 < available < needed:
         raise errors.MemoryExhausted(
-            "not enough memory to start etcd for the drill",
+            "not enough memory to start etcd for the restore test",
             why=f"about {size_text(needed)} is required, but only {size_text(available)} is available",
             next_step=MORE_MEMORY,
         )

@@ -205,9 +205,9 @@ def notice(
     last = max((marks[manifest.lineage][manifest.sequence] for manifest in marked), key=lambda mark: mark.time)
     writer = repository.trust.writer(last.writer)
     return (
-        f"{len(marked)} of {total} backups are marked for deletion, or are listed as deleted but still exist; the "
-        f"latest such change ({last.id}) was made by {writer.label if writer is not None else last.writer} at "
-        f"{last.time:%Y-%m-%d %H:%M}Z"
+        f"{len(marked)} of {total} backups are marked for deletion, or still exist although they are listed as "
+        f"deleted. The most recent of these changes ({last.id}) was made by "
+        f"{writer.label if writer is not None else last.writer} at {last.time:%Y-%m-%d %H:%M}Z"
     )
 
 

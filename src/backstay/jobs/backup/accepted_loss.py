@@ -48,7 +48,7 @@ def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tupl
     raise errors.Usage(
         "there are several unacknowledged data loss events"
         if meant
-        else "no matching unacknowledged data loss event was found",
+        else "no unacknowledged data loss event matches the specified options",
         why="\n".join(choices),
         next_step=advice("select one of these events by adding its options; {}", by_id) if choices else by_id,
     )

@@ -78,8 +78,9 @@ class FleetKeys:
             readers = common_recipients(models or self._served_models(kit, places))
         if not readers:
             raise errors.RecipientsTooFew(
-                "a new repository requires a key for everyday use in addition to the recovery kit, but none was found",
-                why="the readable repositories that use this kit do not have such a key in common",
+                "cannot create a repository because no key for everyday use was found; one is required in addition "
+                "to the recovery kit",
+                why="the existing repositories that use this recovery kit and could be read do not share an everyday key",
                 next_step="add --recipient operator=age1..., using the public key from the second line of operator.key",
             )
         recipients = recipients_with_kit(readers, kit)

@@ -71,8 +71,8 @@ class TimerCredentials:
                 return errors.StorageDenied(
                     f"scheduled backups would be unable to access {name}",
                     where=str(self._file.path),
-                    why=f"they use this file for every {scheme}:// repository, and the current environment has "
-                    "different settings",
+                    why=f"scheduled backups use this file for every {scheme}:// repository, but its settings differ "
+                    "from the current environment",
                     next_step=f"set separate credentials for {name} in environment variables such as {example}, or "
                     "grant the saved key access. Specify the endpoint or region in the location, as in "
                     "`s3://BUCKET?endpoint=URL`",

@@ -77,8 +77,8 @@ from backstay.verdict.state import HERE
 
 GatherHost = Callable[[FilesOfNewHost | None], HostFacts]
 _INCOMPLETE = (
-    "this backup is missing a control-plane file; any missing manifest or key is taken from the host's last complete "
-    "backup, if there is one"
+    "this backup is missing a control-plane file; backstay will take any missing manifest or key from the host's "
+    "last complete backup, if there is one"
 )
 
 
@@ -235,7 +235,7 @@ class SourceChooser(Closing):
         check = partial(check_store, reading.store)
         if not api_servers:
             names = key_names(check(None).unreadable)
-            notice = f"check that each API server has {names}, which this data is encrypted with"
+            notice = f"this data is encrypted with {names}; check that every API server is configured to decrypt it"
             return {HERE: KeyPlan(notices=(notice,))} if names else {}
         of_hosts = [keys.text for keys in api_servers.values()]
         plans = {

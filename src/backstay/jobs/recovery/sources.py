@@ -223,8 +223,8 @@ class RecoverySources(Closing):
             if any(folder.iterdir()) and folder in folders:
                 return []
         problem = errors.SourceNotFound(
-            "this host saved a backup there; to use it, specify its repository with --from or specify backstay.toml "
-            "with --config"
+            "this host saved a backup there; to use it, specify its repository with --from, or the path to "
+            "backstay.toml with --config"
         )
         # With a configuration, this is a repository that somebody has removed from it.
         return [] if is_configured else self._unreachable(location, location, problem)
@@ -492,6 +492,6 @@ def _refuse_other_root(repository: Repository, access: Access) -> None:
         )
     if roots and not any(map(repository.is_signed_by, roots)):
         repository.warn(
-            f"this recovery kit cannot authenticate {repository.store.location} because that repository was added "
-            "without the kit. To authenticate it, use the kit created for that repository"
+            f"this recovery kit cannot authenticate {repository.store.location} because the repository was set up "
+            "without it; use the kit that was created for that repository"
         )

@@ -54,8 +54,8 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
         raise errors.Usage(
             "this repository is a copy and inherits its format from the original",
             where=repository.store.location,
-            why="if it were upgraded separately, it could diverge from the original and could no longer be used as a "
-            "copy target",
+            why="upgrading it separately could make it diverge from the original, so that the original could no "
+            "longer be copied to it",
             next_step="upgrade the original, then copy it again",
         )
     return plan

@@ -111,8 +111,9 @@ def _open_with_replacements(
         repository = open_repository(view, identities, services=services)
     except (errors.ObjectMissing, *BROKEN) as problem:
         problem.next_step = (
-            "run the command on a backup host, or specify a copy with --copy LOCATION. If neither has the file, "
-            "restore what you need by passing the recovery kit to --identity, then create a new repository"
+            "run the command on a backup host, or specify a copy of the repository with --copy LOCATION. If the file "
+            "is not available from either, restore the data that you need by passing the recovery kit to --identity, "
+            "then create a new repository"
         )
         raise
     return open_repository(view, (*identities, *asked_identities(access, repository)), services=services)
@@ -145,8 +146,8 @@ def _transfers(
             continue
         if len(readable) < len(offered):
             reporter.warn(
-                f"{entry.name} contains lost backups that none of the specified keys can decrypt; add --identity FILE "
-                "to recover them"
+                f"{entry.name} contains the lost backups, but the specified keys cannot decrypt them; add --identity "
+                "FILE to recover them"
             )
         transfers += readable
     return tuple(sorted(transfers, key=lambda transfer: transfer.point.time))

@@ -91,9 +91,10 @@ def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDir
         bump = bump_after(_highest_known_revision(source.chosen), source.state.revision or source.point.facts.revision)
     if bump != DEFAULT_BUMP and len(options.cluster.members) > len(options.targets):
         raise errors.Usage(
-            "the revision was bumped after this backup, so you must specify the revision bump when restoring members "
-            "separately",
-            why="all members must start at the same revision, but another host may see different backups",
+            "--bump-revision is required to restore members separately, because the cluster's revision was bumped "
+            "after this backup was taken",
+            why="all members must start at the same revision, but another host may see different backups and "
+            "calculate a different bump",
             next_step=f"add `{fragment('--bump-revision {}', bump)}` for every member, or restore them all at once "
             "with --all-members",
         )
@@ -156,7 +157,8 @@ def without_skip_hash_check(source: Path) -> Iterator[None]:
         yield
     except errors.TrailerMismatch as problem:
         problem.next_step = advice(
-            "use another copy of this snapshot; `{}` would restore it with the corruption included", unchecked
+            "use a different copy of the snapshot file; `{}` would restore this one, including the corrupt data",
+            unchecked,
         )
         raise
     except errors.TrailerMissing as problem:

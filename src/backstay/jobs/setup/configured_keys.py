@@ -75,7 +75,7 @@ def setup_keys(
     if kit is None and any(one.trust.root for one in written.values()):
         raise errors.SigningKeyInvalid(
             "adding a repository requires the recovery kit",
-            why="this kit replaced an earlier one, so it works only with repositories that it has signed",
+            why="the recovery kit was replaced, and the new kit works only with repositories that have been signed with it",
             next_step="add --root-key FILE, or use `--root-key -` to paste the kit",
         )
     own = repository.trust.writer(state_of(access, repository).signing_key().public)

@@ -20,11 +20,11 @@ from backstay.resolve.secret_directory import secret_directories
 from backstay.text.plural import enumerated
 
 _AFTER_DELETION = (
-    "test your copy by pasting or piping it into `sudo backstay recipient test --identity -` on this host. If there is no copy, "
-    "run `backstay config init` with new locations, because the existing backups cannot be decrypted without this host. To "
-    f"acknowledge the risk instead, {ACKNOWLEDGE}"
+    "test your off-host copy of the key by pasting or piping it into `sudo backstay recipient test --identity -` on "
+    "this host. If you do not have a copy, the existing backups cannot be decrypted without this host, so run "
+    f"`backstay config init` with new locations. To acknowledge the risk instead, {ACKNOWLEDGE}"
 )
-_AFTER_TEST = "delete each of these files once you have tested its copy, because an attacker on this host could use it"
+_AFTER_TEST = "delete each of these files after you have tested your off-host copy, because an attacker on this host could use them"
 
 
 def keys_on_host(
@@ -108,9 +108,12 @@ def _warning(cluster: str, reported: Sequence[KeyFile], present: Collection[str]
     names = enumerated(dict.fromkeys(os.path.basename(file.path) for file in shown))
     directories = enumerated(dict.fromkeys(os.path.dirname(file.path) for file in shown))
     if remaining:
-        evidence = f"no copy of {names} in {directories} has been tested, so losing this host could make the backups unreadable"
+        evidence = (
+            "losing this host could make the backups unreadable, because you have not tested an off-host copy of "
+            f"{names} (in {directories})"
+        )
         return KEYS_ON_HOST.at(cluster, evidence)
-    evidence = f"the backups may be unreadable because {names} disappeared from {directories} before a copy was tested"
+    evidence = f"the backups may be unreadable because {names} disappeared from {directories} before you tested an off-host copy"
     return KEYS_ON_HOST.at(cluster, evidence, remedy=advice(_AFTER_DELETION))
 
 

@@ -182,7 +182,10 @@ class KeyChoice:
         elif len(candidates) > 1:
             question = f"the missing keys were deleted in {len(candidates)} separate incidents"
         elif candidates and _has_restored_keys(search, groups[: groups.index(open_groups[0])]):
-            question = "the most recently deleted keys exist again, and the missing keys were deleted earlier"
+            question = (
+                "the missing keys were removed by an earlier deletion; the keys from the most recent deletion "
+                "already exist again"
+            )
         if not candidates:
             return self._before(search, groups[0]) if groups else None
         if not question:
@@ -221,7 +224,7 @@ class KeyChoice:
         for key in sorted(search.earlier_values):
             for (item, until), stretch, history in search.earlier_values[key].values():
                 written = self._when(search, history, item.mod_revision)
-                text = f"the state with the value written to {key_text(key)} at revision {item.mod_revision}"
+                text = f"the restore point that contains the value written to {key_text(key)} at revision {item.mod_revision}"
                 yield Candidate(stretch, until, text + written)
 
     def _when(self, search: KeySearch, history: int, revision: int, *, is_bounded: bool = True) -> str:
@@ -260,8 +263,8 @@ class KeyChoice:
         now = caller.clock.now()
         if gaps := [search.found_in[one.item.key].until for one in used if one.is_in_gap and not one.item.lease]:
             caller.reporter.warn(
-                f"the deletion of {counted(len(gaps), 'key')} is not recorded in any saved history, so changes made "
-                f"after {moment_text(min(gaps), now)} UTC may be missing"
+                f"changes made after {moment_text(min(gaps), now)} UTC may be missing, because the saved revision "
+                f"history does not record the deletion of {counted(len(gaps), 'key')}"
             )
         if (saved := self._saved) is None:
             return
@@ -289,7 +292,7 @@ class KeyChoice:
             first = min(unconfirmed, key=lambda one: (-one.history, one.until))
             option = search.found_in[first.item.key].option(first.until)
             raise errors.SourceUnclear(
-                "newer values of these keys may have been saved but cannot be read, so no changes were made",
+                "no changes were made because backups that may contain newer values of these keys cannot be read",
                 why="\n".join(reasons),
                 next_step=f"rerun the command once they can be read, or add `{option}` to accept the older values",
             )

@@ -110,7 +110,8 @@ class LastMinutes:
             save = suggest(OWN, "backstay backup {}{}{}", self._source, cluster, caller.connection_options)
         caller.reporter.warn(
             advice(
-                "run `{}` now: the state just before the incident exists only in etcd and will be compacted within minutes",
+                "run `{}` now, because the data from just before the incident exists only in etcd's revision history "
+                "and will be compacted within minutes",
                 save,
             )
         )

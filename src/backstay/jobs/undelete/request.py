@@ -44,8 +44,8 @@ class RestoreRequest:
                 raise errors.Usage(
                     f"{word!r} is not in TYPE/NAME format",
                     where="--replace",
-                    next_step="specify each object that may be deleted; to see the full command, run with --dry-run "
-                    "and without --replace",
+                    next_step="specify each object that backstay is allowed to delete; to see the full command, run "
+                    "with --dry-run and without --replace",
                 )
         is_copy = self.to_namespace is not None
         if self.prune and (self.into_other_cluster or is_copy or self.missing_in is not None):

@@ -150,7 +150,8 @@ class StateFinder:
         raise errors.SourceUnclear(
             f"the data in {name} may be out of date, so no objects were restored",
             why="\n".join(omission.reason for omission in copies.omissions),
-            next_step=f"rerun the command once all repositories can be read, or specify {name} as SOURCE to accept this state",
+            next_step=f"rerun the command once all repositories can be read, or specify {name} as SOURCE to use its "
+            "data anyway",
         )
 
     def save_result(self, present: Present) -> None:
@@ -175,7 +176,7 @@ class StateFinder:
             ):
                 choice = choose(search)
         except errors.BackstayError as problem:  # the user has named the state, and needs no search
-            tell_detail(f"cannot identify the incident that followed this restore point: {problem.what}")
+            tell_detail(f"cannot determine what was deleted or changed after this restore point: {problem.what}")
             return typed
         for state in (choice.likely, *choice.alternatives, *choice.other_versions):
             if state.accident and _is_state_before(state, at):
@@ -197,7 +198,7 @@ class StateFinder:
             with whole.open(self._source, SilentReporter()) as objects, self._caller.reporter.waiting(_SEARCHING):
                 return revoked_after(Losses(objects, scope), Revision(revision))
         except errors.BackstayError as problem:  # opening the state reports a revision that cannot be read
-            tell_detail(f"cannot identify the incident that followed this restore point: {problem.what}")
+            tell_detail(f"cannot determine what was deleted or changed after this restore point: {problem.what}")
             return frozenset()
 
     def _command_for(self, copy: Copy, selection: Command, state: WholeState) -> Command:

@@ -54,8 +54,10 @@ class StateRead:
             return ""
         if self._has_other_source:
             words = fragment("{}{}", self._source, options("--at", [self._at] if self._at else []))
-            return advice("to read the same state again, rerun the command with `{}` as the source", words)
-        return advice("to read the same state again, rerun the command with `{}`", fragment("--at {}", self._at))
+            return advice("to read the same restore point again, rerun the command with `{}` as the source", words)
+        return advice(
+            "to read the same restore point again, rerun the command with `{}`", fragment("--at {}", self._at)
+        )
 
     @contextmanager
     def named_in_advice(self) -> Iterator[None]:

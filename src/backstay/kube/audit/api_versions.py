@@ -68,7 +68,8 @@ class Versions:
             if known is not None and version not in known[0]:
                 yield DEFINITION.at(
                     f"{resource}.{group}",
-                    f"objects stored in version {version}: {count}; the CRD defines only {', '.join(sorted(known[0]))}",
+                    f"the CRD defines only {', '.join(sorted(known[0]))}, but some objects are stored in version "
+                    f"{version} ({count} in total)",
                 )
         for (group, resource), (versions, stored) in self._defined.items():
             older = stored - versions or (stored if len(stored) > 1 else set())

@@ -138,7 +138,10 @@ class Relations:
             if self._claim_uids.get(claim) != uid:
                 yield NO_VOLUME.at(
                     f"persistentvolumes {volume}",
-                    f"bound to the PVC {claim}, which was deleted; any existing PVC with this name is a new one",
+                    f"bound to the PVC {claim}, which was deleted; if a PVC with this name exists, it is a different object",
                 )
         for resource, tally in self._ending.by_subject.items():
-            yield ENDING.at(resource, f"{tally.count} deleted long ago but still present: {tally}")
+            yield ENDING.at(
+                resource,
+                f"objects that were marked for deletion long ago still exist ({tally.count} in total): {tally}",
+            )

@@ -48,6 +48,8 @@ class KeyChecks:
         for resource, tally in self._damaged.by_subject.items():
             yield DAMAGED.at(resource, f"{tally.count} cannot be decoded: {tally}")
         for resource, tally in self._names.by_subject.items():
-            yield OTHER_NAME.at(resource, f"{tally.count} whose name differs from the name in the etcd key: {tally}")
+            yield OTHER_NAME.at(
+                resource, f"object names do not match their etcd keys ({tally.count} in total): {tally}"
+            )
         for start, tally in self._outside.by_subject.items():
             yield OUTSIDE.at(start, f"keys outside the API server's prefix: {tally.count} ({tally})")

@@ -44,5 +44,6 @@ class KmsKeys:
                 for resource, tally in tallies.by_subject.items():
                     yield OLD_KEY.at(
                         f"{resource} ({label})",
-                        f"{tally.count} encrypted with key {key_id!r}, but the newest key is {newest!r}: {tally}",
+                        f"objects are encrypted with key {key_id!r} instead of the newest key, {newest!r} "
+                        f"({tally.count} in total): {tally}",
                     )

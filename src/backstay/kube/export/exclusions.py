@@ -51,7 +51,7 @@ class Left(Enum):
     UNKNOWN = "this version of backstay does not recognise its type"
     MADE = "it is recreated by a node, a controller or the API server"
     OWNED = "it is recreated by its owner"
-    OF_POD = "it belongs to a pod, and the replacement pod gets a new one"
+    OF_POD = "it belongs to a pod and will be recreated for the replacement pod"
     ENDING = "it was being deleted"
     OVER = "it has already finished and would run again"
     TOKEN = "it is a token that the API server recreates"
@@ -62,8 +62,8 @@ class Left(Enum):
     SECRET = "it is a Secret (use --show-secrets to export it)"
     EXCLUDED = "it is excluded by --exclude"
     SNAPSHOT = (
-        "it would not be bound to the original storage snapshot (`backstay kube restore` binds it if that snapshot "
-        "was retained)"
+        "the exported object would not be bound to the original storage snapshot (`backstay kube restore` can bind "
+        "it if that snapshot still exists)"
     )
 
     def __str__(self) -> str:

@@ -15,15 +15,18 @@ from backstay.kube.values import Identity, JsonObject
 class Remark(Enum):
     """A remark, shown once for all objects that it applies to."""
 
-    PORTS = "Services that keep their node ports, so `kubectl apply` will fail if a port is already allocated"
-    NEW_VOLUME = (
-        "PVCs that do not refer to their original volume because it is not exported or has a different storage "
-        "class; they will get an empty volume unless the target cluster has a matching available one"
+    PORTS = (
+        "these Services keep their node ports, so `kubectl apply` will fail if one of the ports is already allocated"
     )
-    WAITS = "PersistentVolumes that still refer to a deleted PVC, so the new PVC will remain pending"
+    NEW_VOLUME = (
+        "these PVCs were exported without their volume binding, because the volume is not exported or has a "
+        "different storage class. They will get an empty volume unless a matching one is available in the target "
+        "cluster"
+    )
+    WAITS = "these PersistentVolumes still refer to a deleted PVC, so the new PVC will remain pending"
     EFFECTS = (
-        "webhooks that are set to `sideEffects: NoneOnDryRun` because API servers reject the original value (check "
-        "that these webhooks have no side effects during a dry run)"
+        "these webhooks were changed to `sideEffects: NoneOnDryRun` because API servers reject the original value; "
+        "check that they have no side effects during a dry run"
     )
 
     def __str__(self) -> str:

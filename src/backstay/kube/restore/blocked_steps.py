@@ -48,7 +48,8 @@ def settle_unreadable(plan: Plan, living: Living) -> None:
         children = (child for child in lost.values() if is_possible_custom_owner(step.reference, child.namespace))
         if child := next(children, None):
             step.problem = (
-                f"it may own {child}, which cannot be decoded and which its operator would replace with a new one"
+                f"it may own {child}, which cannot be decoded; if the owner were restored alone, its operator would "
+                "generate a new object in its place"
             )
             step.cause = Cause.OTHER_STEP
 
@@ -80,8 +81,8 @@ def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
             step.cause = Cause.DELETION
         elif pod_of(step.identity, step.stored) and not step.lacks_only_links:
             step.problem = (
-                f"it is deferred until {held[0].reference} has been deleted, because it may run the controller for "
-                "that finalizer"
+                f"it may run the controller for the finalizer on {held[0].reference}, so it is not restored until "
+                "that object has been deleted"
             )
             step.cause = Cause.OTHER_STEP
     hold_back_blocked(plan)

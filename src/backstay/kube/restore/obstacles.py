@@ -94,7 +94,9 @@ class ObstacleSearch:
             return self._obstacle(step, ObstacleKind.IN_USE, "it is being deleted but is still in use")
         if not old or old == present:
             if not step.remedy and (step.needs_deletion or step.cause is Cause.IN_USE):
-                step.remedy = "a PVC is replaced only to rebind its original volume, so this PVC is left unchanged"
+                step.remedy = (
+                    "this PVC is left unchanged because backstay only replaces a PVC to bind it to its original volume"
+                )
             return None
         if step.action is Action.OVERWRITE and not step.fixed_fields:
             return None  # it is not bound yet, so the update gives it the old volume
@@ -120,9 +122,9 @@ class ObstacleSearch:
                 if (quantity(size) or 0) > (quantity(capacity) or 0) and not is_terminating(statefulset):
                     claim.outgrown_by = Reference.to(identity)
                     claim.size_problem = (
-                        f"delete statefulsets.apps/{identity.name} with --cascade=orphan: its template requests "
-                        f"{size} but the original volume provides {capacity}, so its next PVC would get another empty "
-                        "volume"
+                        f"delete statefulsets.apps/{identity.name} with --cascade=orphan, because its next PVC would "
+                        f"also get an empty volume: its template requests {size}, but the original volume provides "
+                        f"only {capacity}"
                     )
 
     def _of_fixed_field(self, step: Step, plan: Plan) -> Obstacle | None:
@@ -250,7 +252,7 @@ def _why_fixed(step: Step) -> str:
     if len(paths) == 1:
         return f"{paths[0]} cannot be changed by an update"
     more = f" and {len(paths) - _MOST_NAMED} more" if len(paths) > _MOST_NAMED else ""
-    return f"an update cannot change all of {', '.join(paths[:_MOST_NAMED])}{more}"
+    return f"at least one of these fields cannot be changed by an update: {', '.join(paths[:_MOST_NAMED])}{more}"
 
 
 def _held_by(obj: JsonObject | None) -> str:

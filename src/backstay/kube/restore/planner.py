@@ -335,7 +335,8 @@ class Planner:
                 step.problem = step.why if obj.key in self._overwrite else step.problem
         elif step.is_confined and self._confinement.is_aggregated(step.stored):
             step.leave_out(
-                "it is only a dependency, and its rules would be aggregated into another role regardless of its labels",
+                "it is only a dependency, and restoring it would add its rules to an aggregated role, even if its "
+                "labels were changed",
                 None,
             )
             step.adaptation, step.is_confined = "", False

@@ -228,8 +228,8 @@ class Restore:
                 step.is_in_doubt = True
                 change = earlier[step.reference].value
                 step.why = (
-                    f"it was {change} just before the selected restore point; use {fragment('--at {}', before)} for "
-                    "the state before that change"
+                    f"it was {change} just before the selected restore point; use {fragment('--at {}', before)} to "
+                    "restore the version from before that change"
                 )
         return plan
 

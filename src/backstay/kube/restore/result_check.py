@@ -62,7 +62,8 @@ class ResultCheck:
         """The differences that are probably intended. A person reads them as remarks, and a program as `RestoreConflict`."""
         if bindings := plan.revoked_bindings:
             yield errors.RestoreConflict(
-                f"restored workloads are missing {counted(len(bindings), 'role binding')} deleted before the incident",
+                f"the restored workloads are missing {counted(len(bindings), 'role binding')} that had been deleted "
+                "before the incident",
                 why=", ".join(str(binding.reference) for binding in bindings[:_MOST_NAMED]),
                 next_step=_lines(
                     "if this access was revoked intentionally, no action is needed. Otherwise:",

@@ -92,7 +92,9 @@ class StorageSteps:
         """
         if self._would_end_retention(step):
             step.stored = with_policy_retain(step.stored)
-            step.adaptation = "its policy remains Retain because the backed-up policy could delete its data"
+            step.adaptation = (
+                "its policy remains Retain because restoring the policy from the backup could delete its data"
+            )
 
     def require_retention(self, step: Step) -> None:
         """Raise `PatchInvalid` if a patch undoes `keep_retained`."""
@@ -174,7 +176,7 @@ class StorageSteps:
         if resource == "persistentvolumeclaims":
             return ""
         if resource == _VOLUMES and not step.held and (other := self.volumes.with_disk_of(step.identity.name)):
-            step.remedy = "use that volume, because a disk with two PersistentVolumes could be mounted twice"
+            step.remedy = "use the existing volume, because a disk with two PersistentVolumes could be mounted twice"
             return f"its disk already exists in the cluster as the volume {text(other, 'metadata', 'name')}"
         if resource in OF_GROUPS:
             step.remedy = "bind it to its content manually as a pre-provisioned group snapshot"

@@ -41,12 +41,13 @@ class Fate(Enum):
     UNKNOWN = Data.EMPTY, "its volume does not exist in the cluster or in the backup"
     ELSEWHERE = Data.EMPTY, "its volume belongs to another cluster; add --with-volumes to include it"
     EXCLUDED = Data.EMPTY, "its volume is excluded"
-    ENDING = Data.EMPTY, "its volume was being deleted and is restored only if you specify it"
+    ENDING = Data.EMPTY, "its volume was being deleted, so the volume is restored only if you specify it by name"
     PATCHED = Data.EMPTY, "the patch unbinds it from its volume"
     COPY = Data.EMPTY, "a copied PVC gets a new volume"
     DELETING = (
         Data.UNKNOWN,
-        "it is not rebound to its original disk, which the reclaim policy deletes; the volume still exists",
+        "it is not rebound to its original disk because the reclaim policy will delete that disk, although the "
+        "volume still exists",
     )
     ON_A_NODE = (
         Data.UNKNOWN,

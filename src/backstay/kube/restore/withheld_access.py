@@ -43,7 +43,8 @@ class WithheldAccess:
             living = self._living.referred(reference)
             if is_gone(living) or drift(obj.identity, obj.json or {}, living or {}, self._context):
                 self._reasons[obj.identity] = (
-                    "outside the selection, objects of this kind are restored only if specified by name"
+                    "it is not among the selected objects, and objects of this kind are restored only if you specify "
+                    "them by name"
                 )
                 return True
         return False

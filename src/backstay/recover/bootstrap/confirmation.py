@@ -79,7 +79,7 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
     if 0 < newest < facts.source.revision:
         why += (
             f"; however, it is at revision {newest} instead of {facts.source.revision}, so either its data was wiped "
-            "or one side was restored"
+            "or one of the two was restored from a backup"
         )
     founder = options(
         "--founder", sorted(hex_id(member.id) for member in serving[0].lists)[:1] if facts.voter.founder else []
@@ -145,8 +145,8 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
     reasons = [_why_not_counted(facts, votes[name]) for name in missing if name in votes]
     if facts.voter.is_open and any(vote.founder == facts.voter.name for vote in facts.votes):
         reasons.append(
-            "`backstay recover --stand-by` was run on this host without --for, so a --seen option is required from "
-            "every other host"
+            "a --seen option is required from every other host, because `backstay recover --stand-by` was run on "
+            "this host without --for"
         )
     raise errors.MembersUnaccounted(
         f"cannot create a new cluster because etcd on {', '.join(missing)} could restart and bring the old cluster back",
@@ -164,8 +164,8 @@ def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
         return f"{vote.host} is waiting for {vote.founder} to create the new cluster"
     if vote.at <= facts.voter.voted_at:
         return (
-            f"the --seen line from {vote.host} is no longer valid because a recovery or `--stand-by` was started on "
-            "this host after it was printed"
+            f"the --seen line from {vote.host} is out of date: it was printed before the latest recovery or "
+            "`--stand-by` was started on this host"
         )
     if vote.at and abs(facts.now - vote.at) > VALID_SECONDS:
         printed = datetime.fromtimestamp(vote.at, UTC)
@@ -190,8 +190,9 @@ def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]
     clocks = ""
     if any(given.host in missing and given.at <= facts.voter.voted_at for given in facts.votes):
         clocks = advice(
-            ". If a host's clock is or was wrong, first run `sudo backstay recover --look` here and pass its output "
-            "to the other hosts with --seen, so that their lines get a later timestamp"
+            ". A --seen line with an old timestamp is rejected, so if a host's clock is or was wrong, first run "
+            "`sudo backstay recover --look` here and pass its output to the other hosts with --seen. The lines that "
+            "they print will then have a later timestamp"
         )
     return (
         f"run `{vote}` on {', '.join(missing)}{enough}, then rerun the recovery on this host with the --seen option "
@@ -237,7 +238,8 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
         return errors.DirectoryOutdone(
             f"the recovery source conflicts with the data on {', '.join(member.name for member in others)}",
             where=facts.source.description,
-            why="one side is corrupt, or its disk was wiped or restored, and backstay cannot determine which",
+            why="one of the data sets is corrupt or comes from a wiped or restored disk, and backstay cannot "
+            "determine which one",
             next_step=advice(
                 "compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the correct "
                 "source and add {}",

@@ -298,7 +298,9 @@ def _not_stopped_first(old: OldCluster, options: RecoverOptions) -> OldCluster:
 def _describe_cluster(health: Maybe[EndpointHealth | None], old: OldCluster) -> str:
     why_healthy = _describe_health(health)
     if why_healthy and old.was_emptied:
-        why_healthy += "; however, this cluster has less history than the snapshot because etcd created it after the disk was wiped"
+        why_healthy += (
+            "; however, etcd created this cluster after the disk was wiped, so it has less history than the snapshot"
+        )
     return why_healthy
 
 
@@ -342,8 +344,9 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
         where=found.etcd.endpoint,
         why="; but ".join(filter(None, (_describe_health(health), choice.why_not_newest))),
         next_step=advice(
-            "to restore different data, specify it with --from or --at. To keep the current data after a data loss, "
-            "take a backup, then release the hold that `backstay status` reports"
+            "to restore different data, specify it with --from or --at. To accept a data loss and keep the current "
+            "data, take a backup, then release the hold (deletion protection) on the older backup that `backstay "
+            "status` reports"
         )
         + (". To include the encrypted backups in the comparison, add --identity" if choice.needs_key else ""),
     )

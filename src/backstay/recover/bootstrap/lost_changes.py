@@ -76,8 +76,8 @@ def find_loss(
         ):
             if now.revision < then.revision:  # no need to read every record of both
                 why = (
-                    f"the old data ends at revision {now.revision}, before the snapshot, so either the member was "
-                    "lagging or its disk was wiped"
+                    f"the old data ends at revision {now.revision}, which is older than the snapshot, so either the "
+                    "member was lagging or its disk was wiped"
                 )
                 return unknown(why, old_directory)
             old, restored = fingerprint_of(now), fingerprint_of(then)

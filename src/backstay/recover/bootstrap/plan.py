@@ -440,7 +440,7 @@ def _steps(
             )
         )
     elif is_drilled:
-        what = f"check that the data is identical to what {program.title} served in an earlier restore test"
+        what = f"check that the data is identical to the data that {program.title} served in an earlier restore test"
         steps.append(PlannedStep("prove", what, _RENAME_SECONDS))
     else:
         what = f"start {program.title} on a copy of the data, using private ports, and compare the revision, HashKV and keys"
@@ -525,8 +525,8 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
         )
     if facts.etcd.unit == K0S_UNIT and facts.choice.why_incomplete:
         notices.append(
-            "k0s applies the current contents of its `manifests` directory: if a file or object was removed from it "
-            "by mistake, restore that first, or k0s will delete the objects again"
+            "k0s applies whatever is currently in its `manifests` directory. If a file or object was removed from "
+            "that directory by mistake, put it back first; otherwise, k0s will delete the restored objects again"
         )
     if facts.old.joining and is_by_hand:
         notices += _of_others(facts, _gone(facts, options))
@@ -551,16 +551,16 @@ def _of_others(facts: RecoverFacts, gone: tuple[str, ...]) -> Iterator[str]:
     names = ", ".join(name_of(member) for member in facts.old.joining)
     if expected := ", ".join(name_of(member) for member in facts.old.joining if name_of(member) not in gone):
         yield Routine(
-            f"the new cluster starts with this host as its only member and depends on this one disk until {expected} "
-            "have joined; the join command is shown at the end of the report"
+            f"the new cluster will have only one member, so it depends on this host's disk until {expected} have "
+            "joined; the join command is shown at the end of the report"
         )
     source = source_of(facts)
     compared, voters = count_compared_logs(state_of(facts), source)
     if facts.adopts_log and not overlaps_every_majority(compared, voters, source):
         yield advice(
-            "only {} of {} members were compared, so writes that exist only on the others will be lost; to prevent "
-            "this, run `backstay recover --look` on each host whose disk is intact, and pass each printed line to "
-            "this command with --seen",
+            "only {} of {} members were compared, so any writes that exist only on the other members will be lost. "
+            "To include them, run `backstay recover --look` on each host whose disk is intact, and pass each line "
+            "that it prints to this command with --seen",
             compared,
             voters,
         )
@@ -577,8 +577,8 @@ def _of_others(facts: RecoverFacts, gone: tuple[str, ...]) -> Iterator[str]:
                 f"etcd {facts.etcd.version or '(version unknown)'} does not ignore messages addressed to other members"
             )
         yield (
-            f"never start etcd with the old data on {names}: it would not detect that it has been removed from the "
-            f"cluster ({why})"
+            f"never start etcd with the old data on {names}, because it would not detect that it has been removed "
+            f"from the cluster ({why})"
         )
 
 

@@ -35,7 +35,7 @@ def lease_notices(source: SourceFacts, stale_ttl: int, *, is_complete: bool, kee
     stale = [group for group in source.lease_groups if group.ttl <= stale_ttl]
     others = [group for group in source.lease_groups if group.ttl > stale_ttl]
     if stale and keeps_all:
-        yield f"keeps {describe_leases(stale)}: any lock among them reverts to the owner that held it in the source"
+        yield f"keeps {describe_leases(stale)}, so any lock that uses these leases will return to its previous owner"
     elif stale:
         yield (
             f"drops {describe_leases(stale)} so that locks do not revert to earlier owners. Running clients will "
@@ -51,7 +51,8 @@ def foreign_lease_notices(keys: Sequence[str], *, is_complete: bool) -> Iterator
     """The warning for an etcd that Kubernetes shares with other programs. `keys` are the keys of theirs that have leases."""
     if keys and not is_complete:
         yield (
-            f"keeps all leases because this is Kubernetes data. This includes {counted(len(keys), 'key')} from other "
-            f"applications ({list_keys(keys, len(keys))}), and any lock among them reverts to the owner that held it "
-            "in the source. Stop these applications first, and restart them only after their locks have expired"
+            f"keeps all leases because this is Kubernetes data. The leases also cover {counted(len(keys), 'key')} "
+            f"from other applications ({list_keys(keys, len(keys))}). If these keys are locks, they will return to "
+            "their previous owners, so stop those applications first and restart them only after the locks have "
+            "expired"
         )

@@ -79,8 +79,9 @@ def plan(reset: Reset) -> RestoreProcedure:
         )
     if present and not reset.has_own_log:
         notes.append(
-            f"existing files in {controller.data_dir}/manifests are kept, and only missing files are added from the "
-            "backup. If an object was removed from one of the existing files, k0s will delete that object again"
+            f"only missing files are copied from the backup to {controller.data_dir}/manifests, and existing files "
+            "are kept. If an object has been removed from an existing file, k0s will therefore delete that object "
+            "again after the restore"
         )
 
     def is_wanted(name: str) -> bool:
@@ -166,7 +167,8 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
         Step(
             where=there,
             command=leave,
-            what="only if `sudo k0s etcd member-list` there still lists this host; it will not after a restore",
+            what="run this only if `sudo k0s etcd member-list` on that controller still lists this host (after a "
+            "restore, it does not)",
         ),
         Step(where=there, command=token, what=f"save the output on this host as {_TOKEN_FILE}"),
     ]
@@ -187,8 +189,8 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
         ),
     ]
     note = (
-        "if k0s created a new cluster on this host after its entire data directory was lost, also rename "
-        f"{controller.data_dir}/pki before starting k0s, because it contains different certificate authorities"
+        f"if this host lost its entire data directory and k0s then created a new cluster, {controller.data_dir}/pki "
+        "contains the wrong certificate authorities; rename that directory as well before starting k0s"
     )
     return JoinProcedure(tuple(steps), (note,))
 
@@ -221,7 +223,7 @@ def _steps(
             yield Step(
                 where=first,
                 command=move_aside_command(path),
-                what="moves the old files aside, because the restore requires a data directory without them",
+                what="moves the old files aside, because they must not be in the data directory during the restore",
             )
     is_usual = controller.data_dir == USUAL_CONTROLLER.data_dir
     more = fragment("") if is_usual else fragment(" --data-dir={}", controller.data_dir)

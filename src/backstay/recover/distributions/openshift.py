@@ -95,8 +95,9 @@ def _steps(nodes: Sequence[Node], folder: Path) -> Iterator[Step]:
     yield Step(
         where=first,
         command=suggest(ROUTINE, template, _OLD_DATA, move_aside_command(_OLD_DATA), folder),
-        what="the first part preserves the data from an earlier restore; if only quorum was lost and a host still "
-        "has intact data, run quorum-restore.sh instead, on the host with the highest index",
+        what="moves aside any data left by an earlier restore, then restores the backup. If the cluster has only "
+        "lost quorum and a host still has intact data, run quorum-restore.sh instead on the host with the highest "
+        "Raft index",
     )
     yield Step(
         where=first,

@@ -60,8 +60,8 @@ def plan(reset: Reset) -> RestoreProcedure:
         saved = b""  # `token rotate` may have replaced it since the backup
     editable = [path for path in server.joined_in if _has_server_line(reset.files, path)]
     notes += [
-        f"remove `server` from {path} before the reset, which does not start while it is set, and add it back after "
-        "the other servers have joined"
+        f"the cluster reset does not start while `server` is set, so remove that setting from {path} first and add it "
+        "back after the other servers have joined"
         for path in server.joined_in
         if path not in editable
     ]
@@ -110,8 +110,8 @@ def plan_join(distribution: Distribution, url: str, files: HostFiles, member: st
             )
     node = server.settings.get("node-name") or re.sub(r"-[0-9a-f]{8}$", "", member).lower() or "NAME"
     notes.append(
-        "if the cluster was not reset, it still lists this server's old member, and startup fails with `duplicate "
-        f"node name found`; only in that case, run `{suggest(ROUTINE, 'kubectl delete node {}', node)}` on a running "
+        "if startup fails with `duplicate node name found`, the cluster was not reset and still lists this server's "
+        f"old etcd member. In that case only, run `{suggest(ROUTINE, 'kubectl delete node {}', node)}` on a running "
         "server"
     )
     steps = [Step(where="here", command=stop_command(distribution, files), what="etcd must be stopped first")]
@@ -165,7 +165,11 @@ def _steps(reset: Reset, server: Server, file: Path, token: Command) -> Iterator
         )
     template = "sudo {} server --cluster-reset --cluster-reset-restore-path={}{}{}"
     command = suggest(ROUTINE, template, server.distribution.program, file, token, _flags_of_reset(server))
-    yield Step(where=first, command=command, what="wait until it reports that it can be restarted without the flag")
+    yield Step(
+        where=first,
+        command=command,
+        what="wait until the command reports that the server can be restarted without the reset flag",
+    )
     yield Step(
         where=first,
         command=control(services, "start", service),
@@ -175,7 +179,10 @@ def _steps(reset: Reset, server: Server, file: Path, token: Command) -> Iterator
         join = suggest(OWN, "sudo backstay recover --join {}", f"https://{in_url(address)}:2379")
         yield Step(where=name, command=join, what="sets `server:` and prints the next commands")
     for path in server.joined_in:
-        why = "run after the others have joined; without `server:`, etcd would create an empty cluster on an empty disk"
+        why = (
+            "run this after the other servers have joined, because without `server:`, etcd would create an empty "
+            "cluster if the disk were ever wiped"
+        )
         yield Step(where=first, command=suggest(ROUTINE, _PUT_BACK, path), what=why)
 
 

@@ -33,7 +33,7 @@ def _steps(reset: Reset, file: Path) -> Iterator[Step]:
         ),
         (
             suggest(READ_ONLY, "talosctl -n {} get machinetype", everybody),
-            "no node may be of type `init`, which cannot be recovered this way",
+            "check that no node is of type `init`, because this procedure cannot recover such nodes",
         ),
         *(
             (

@@ -39,8 +39,8 @@ def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
     except (OSError, ValueError, errors.TargetUnwritable) as problem:  # a link may lead to a read-only place
         return {
             "notes": [
-                "could not add the safeguard that prevents etcd from creating a new, empty cluster if this host's "
-                f"data is ever deleted: {problem}"
+                "could not add the setting that prevents etcd from creating a new, empty cluster if this host's data "
+                f"is deleted: {problem}"
             ]
         }
     return {"notes": []}

@@ -67,7 +67,8 @@ def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
     notices = [f"the API server needs {added} to read this data, so {host.path} will be updated"]
     if host.text and new_write_keys(host.text, text):
         notices.append(
-            "the added key has the same name as the current key, so it must be listed first and will also encrypt new objects"
+            "the added key will also be used to encrypt new objects: it has the same name as the current key, so it "
+            "has to be listed first"
         )
     return replace(plan, text=text, notices=tuple(notices))
 
@@ -82,8 +83,8 @@ def beside_cluster(plan: KeyPlan, host: HostKeys, newest: Mapping[str, KeyValue]
     """Like `beside_peers`, if only the `newest` value of each resource tells about the other API servers."""
     if host.text and "secrets" not in newest:
         notice = (
-            f"that cluster has no Secret from which its encryption keys can be determined: check that {host.path} is "
-            "identical on all hosts"
+            "backstay cannot determine which encryption keys that cluster uses because it has no Secrets; check that "
+            f"{host.path} is identical on all hosts"
         )
         plan = replace(plan, notices=(*plan.notices, notice))
     return _fitted(plan, host, partial(fit_to_values, newest=newest))
@@ -113,8 +114,8 @@ def _fitted(plan: KeyPlan, host: HostKeys, fit: Callable[[str], Fitted]) -> KeyP
     notice = f"another API server encrypts with a key that is missing from {host.path}, so backstay will add it"
     if first := ", ".join(map(str, new_write_keys(before, text))):
         notice = (
-            f"the other API servers may be unable to read what this host writes, so {first} will be listed first in "
-            f"{host.path}"
+            f"{first} will be listed first in {host.path}, because the other API servers might otherwise be unable to "
+            "decrypt objects written by this host"
         )
     return replace(plan, path=host.path, text=text, notices=(*plan.notices, notice))
 

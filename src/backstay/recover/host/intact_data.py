@@ -41,7 +41,7 @@ def refuse_intact_data(etcd: Installation, host: Host) -> None:
     """Raise `InstallationUnclear` at the first sign."""
     for where, (why, remedy) in _signs(etcd, host):
         raise errors.InstallationUnclear(
-            "the etcd data may be intact but inaccessible to etcd, so its state is unknown",
+            "cannot determine the condition of the etcd data: it may be intact, but inaccessible to etcd",
             where=str(where),
             why=why,
             next_step=f"{remedy}, or add --skip-preflight",

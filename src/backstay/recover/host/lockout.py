@@ -105,7 +105,10 @@ class HostEvidence:
         if not self.is_unused:
             return f"etcd on {self.name} is not a new, unused cluster"
         if self.kept_keys:
-            return f"{self.name} still has the saved {self.kept_keys[0]}, so its other keys may have been rotated"
+            return (
+                f"{self.name} still has the same {self.kept_keys[0]} as the backup, so its other keys may have been "
+                "rotated intentionally"
+            )
         if self.successors:
             return f"{self.successors[0]} shows that the saved CA has been replaced"
         if self.unread_backups:
@@ -284,8 +287,8 @@ def _lost_flags(source: Reading, comparison: SourceComparison, saved: Files, fil
         return ()  # etcd was only emptied, so the operator has changed the flags
     command = (source.base or source).candidate.command_for_companions("saved-files")
     return (
-        "the new installation already uses the saved keys, so its flags are kept, but these differ from the backup: "
-        f"{', '.join(flags)}. `{command}` extracts the saved manifests",
+        "the new installation's flags were kept because it already uses the keys from the backup. These flags differ "
+        f"from the backup: {', '.join(flags)}. To extract the backed-up manifests, run `{command}`",
     )
 
 

@@ -180,8 +180,8 @@ def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:
     if missing := _missing_addresses(host, etcd):
         yield Obstacle(
             f"etcd listens on {', '.join(missing)}, which is not an address of this host",
-            "assign the lost host's address to this host, or add a default route so that backstay can use that "
-            "route's address",
+            "assign the lost host's address to this host, or add a default route so that backstay can detect this "
+            "host's address",
         )
     if etcd.manifest is None:
         yield Obstacle(
@@ -210,8 +210,8 @@ def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterato
         name = files.read("/etc/hostname").strip().lower()
         if etcd.name not in (name, name.partition(".")[0]):
             yield (
-                f"this host is named {name}, but the lost node was {etcd.name}: the control plane will run, but the "
-                "kubelet cannot report to it until you rename this host and restart the kubelet"
+                f"this host is named {name}, but the lost node was named {etcd.name}. The control plane will run, but "
+                "the kubelet cannot report the node's status until you rename this host and restart the kubelet"
             )
     if expired := [
         files.staged.host_path(path)

@@ -114,9 +114,10 @@ def _image_warnings(host: Host, state: ImageState) -> Iterator[str]:
             )
     if state.is_collecting and state.disk is not None:
         yield (
-            f"{state.disk.mount_point} is so full ({size_text(state.disk.available)} of {size_text(state.disk.total)} "
-            "free) that the kubelet is garbage-collecting unused images and may delete the control-plane images "
-            "while their pods are stopped: if this host cannot pull them again, free up disk space first"
+            f"{state.disk.mount_point} is nearly full ({size_text(state.disk.available)} of "
+            f"{size_text(state.disk.total)} free), so the kubelet is garbage-collecting unused images and may delete "
+            "the control-plane images while their pods are stopped. If this host cannot pull them again, free up "
+            "disk space first"
         )
 
 

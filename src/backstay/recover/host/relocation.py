@@ -61,8 +61,9 @@ class Relocation:
         mark = suggest(ROUTINE, "sudo kubeadm init phase mark-control-plane --node-name {}", self.name)
         return (
             f"point the load balancer or the control-plane DNS name to {self.address}",
-            "if workers use the address of a lost host, update it in /etc/kubernetes/kubelet.conf on each worker and "
-            "in the kube-proxy, kubeadm-config and cluster-info ConfigMaps",
+            "if the workers connect to the address of a lost host, update that address in "
+            "/etc/kubernetes/kubelet.conf on each worker and in the kube-proxy, kubeadm-config and cluster-info "
+            "ConfigMaps",
             f"if Node {self.name} is new, add the control-plane label and taint: {mark}",
             "delete the Node objects of the lost hosts",
         )

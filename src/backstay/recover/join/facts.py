@@ -224,10 +224,11 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
     old = set(stored(host_facts.data_directory).ids.values())
     if founder and (left := [member for member in members if member.member_id in old]):
         raise errors.HostBound(
-            f"this host must not join the old cluster because --stand-by designated {founder} to create a new one",
+            f"this host must not join the old cluster because it is waiting for {founder} to create a new one (set "
+            "with --stand-by)",
             where=options.url,
-            why=f"the cluster at this URL is the old cluster: member {left[0].name} still has its old ID, whereas the "
-            "members of a recovered cluster get new IDs",
+            why=f"this URL points to the old cluster: a recovery assigns new member IDs, but member {left[0].name} "
+            "still has its old ID",
             next_step=f"wait until {founder} has created the new cluster, then run the join command shown at the end "
             "of its recovery report",
         )

@@ -131,12 +131,12 @@ def _remove_if_different(work: Work[JoinPlan], membership: Membership, differenc
     raise IncompleteCopy(
         f"{name} did not receive all of the cluster's data, so backstay removed it from the cluster",
         where=work.plan.url,
-        why=f"it has applied the entire Raft log, but {difference}. This can happen if etcd was previously started on "
-        "its database without the WAL",
+        why=f"the member has applied the entire Raft log, but {difference}. This can happen if etcd was previously "
+        "started from a database file without its WAL",
         next_step=advice(
-            "do not use `--resume`: the other members still have their data, but no new member can join them. Cancel "
-            "this join with `sudo backstay recover --stand-by`. Then stop the clients, save a snapshot from another "
-            "member and recover all hosts from that snapshot"
+            "do not use `--resume`, because new members cannot join this cluster, although the existing members "
+            "still have their data. Cancel this join with `sudo backstay recover --stand-by`. Then stop the clients, "
+            "save a snapshot from another member and recover all hosts from that snapshot"
         ),
     )
 

@@ -457,7 +457,7 @@ def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: Known
     numbers = f"keys missing from the result: {missing_keys(chosen.fingerprint, theirs)}"
     is_related = chosen.relation_to(comparison.states[other]) is not Relation.UNRELATED
     if is_related and (rewritten := differing_values(chosen.fingerprint, theirs)):
-        numbers += f"; values that differ at the same revision and may be corrupt: {rewritten}"
+        numbers += f"; possibly corrupt values (different content at the same revision): {rewritten}"
     problem = _short_problem(comparison, other)
     return f"has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
 
@@ -489,14 +489,14 @@ def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection
         fate = (
             "it will expire normally after this recovery"
             if is_released
-            else "it is retained until you release the hold"
+            else "it is protected from deletion until you release the hold"
         )
         if backup.is_suspected:
-            yield f"{backup.name} is on hold because many of its keys have since been deleted; {fate}"
+            yield f"{backup.name} is on hold because many of its keys have since been deleted from etcd; {fate}"
         elif backup.is_held:
             yield f"{backup.name} is on hold because it predates a data loss; {fate}"
         elif backup.is_before_gap:
-            yield f"{backup.name} was not compared with any later backup; {fate}"
+            yield f"{backup.name} has not been compared with a later backup to check for data loss; {fate}"
 
 
 def _last_states(comparison: SourceComparison, chosen: KnownState, command_for: CommandFor) -> Iterator[str]:

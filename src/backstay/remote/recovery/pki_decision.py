@@ -79,7 +79,7 @@ class PkiDecider:
     def _why_not_reinstalled(self, name: str, host: HostPki) -> str:
         member = next((member for member in self.state.members if member.host == name), None)
         if member is None:
-            return f"{name} has no etcd member, so a reinstallation cannot be detected there"
+            return f"backstay cannot detect whether {name} was reinstalled because it does not run an etcd member"
         evidence = HostEvidence(
             name=member.name,
             saved_names=self.preview.saved_names,
@@ -100,7 +100,7 @@ class PkiDecider:
         if names and not self.request.skip_preflight:
             raise errors.StartPrevented(
                 f"nothing was stopped because the CAs on {names} would differ from those on {self.founder}",
-                why="the API servers would not all accept the same clients",
+                why="a client that one API server accepts could be rejected by another",
                 next_step=f"copy the CAs from {self.founder} to {names} and renew the certificates there, or rerun "
                 "the command with `--pki restore` to install the saved CAs on all hosts",
             )

@@ -39,8 +39,8 @@ _HOPELESS = ("ImagePullBackOff", "InvalidImageName", "CrashLoopBackOff")
 _START_ERRORS = (errors.ComponentStuck, errors.EndpointUnreachable, errors.MembershipStuck)
 _IF_NODE_IS_LOST = (
     "start the node if possible. If it is permanently down, delete the Node or add the taint "
-    "node.kubernetes.io/out-of-service, so that the pod and any network volume move to another node. Delete the PVC "
-    "and the pod as well only if the volume was lost with the node"
+    "node.kubernetes.io/out-of-service, so that the pod and any network volume move to another node. If (and only "
+    "if) the volume was lost with the node, also delete the PVC and the pod"
 )
 _USE_A_FILE = "To use one of them, restore it to a file on this machine and specify that file with --from"
 

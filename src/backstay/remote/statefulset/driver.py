@@ -162,7 +162,7 @@ def login_notices(first_pod: str, image: str) -> list[str]:
     if "." in tag and version_numbers(tag) < _OLDEST_IMAGE:
         return []
     return [
-        f"when a password is set, the latest Bitnami startup script cannot start {first_pod} on existing data. If "
-        'that pod logs "Failed to enable etcd authentication", set the environment variable ETCDCTL_USER to '
+        f"the latest Bitnami startup script cannot start {first_pod} with existing data if an etcd password is set. "
+        'If that pod logs "Failed to enable etcd authentication", set the environment variable ETCDCTL_USER to '
         "root:PASSWORD on the pods, then continue with --resume"
     ]

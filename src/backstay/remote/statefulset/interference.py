@@ -73,7 +73,7 @@ def _doubts(statefulset: StatefulSet, plan: ClusterPlan) -> Iterator[Obstacle]:
 def _dangers(volumes: Volumes) -> Iterator[Obstacle]:
     if any(state.restores_itself for state in volumes.states.values()):
         yield Obstacle(
-            why="with ETCD_DISASTER_RECOVERY, a pod that starts without a quorum deletes its data",
+            why="ETCD_DISASTER_RECOVERY is enabled, so a pod deletes its data if it starts while the cluster has no quorum",
             remedy="set only that environment variable to `no`, directly in the StatefulSet. Do not turn off "
             "disasterRecovery.enabled in the chart, because Helm may then delete the PVC that holds the chart's "
             "snapshots",

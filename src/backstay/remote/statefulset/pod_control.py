@@ -143,7 +143,7 @@ class PodControl:
         ):
             raise errors.ComponentStuck(
                 f"{name} was scheduled on {node}, but backstay's Job has its volume mounted on {self.nodes[name]}",
-                next_step="no data was harmed: the Job will now exit, and the next Job will run on the pod's node",
+                next_step="the data is not affected: this Job will exit, and the next Job will run on the pod's node",
             )
 
     @property

@@ -55,8 +55,8 @@ def with_missing_replicas(diagnosis: ClusterDiagnosis, target: Target, statefuls
         return _scaling_up(diagnosis, len(members), target, statefulset)
     return replace(
         diagnosis,
-        decision="not all of the missing pods still have a PVC. Scale it up only if the pods will get their old data "
-        "back; otherwise, continue without those members",
+        decision="some of the missing pods no longer have a PVC. Scale the StatefulSet up only if the pods will get "
+        "their old data back; otherwise, recover without those members",
         next_command=suggest(OWN, "backstay recover {}{}", target.option, options("--gone", missing)),
     )
 

@@ -56,7 +56,7 @@ def refuse_random_level(label: str, name: str) -> None:
     """Raise `LayoutUnsupported` if a Job like the pod `name` has got a `label` with a level of its own."""
     if _WITH_CATEGORIES.fullmatch(label):
         raise errors.LayoutUnsupported(
-            f"the volume of {name} was not mounted because mounting it in a Job would make it inaccessible to etcd",
+            f"backstay did not mount the volume of {name} in a Job because etcd would lose access to it",
             why="the node uses SELinux and the pod has no fixed SELinux level, so all files would be relabelled for the Job",
             next_step="set an SELinux level for the etcd container in the StatefulSet "
             "(securityContext.seLinuxOptions.level, for example s0:c123,c456). Let Kubernetes recreate the pods one "
