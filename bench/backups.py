@@ -9,8 +9,8 @@ from bench import cells_objects, files, table
 
 INTRODUCTION = f"""## Backups and restores
 
-backstay also verifies, sorts, compresses and encrypts the records; etcd's tools copy a file. The values are random, so they do not
-compress.
+etcd's tools only copy a file, whereas backstay also verifies, sorts, compresses and encrypts the records. The test values are
+random, so compression does not reduce their size.
 
 {table.COLUMNS}
 """

@@ -49,7 +49,7 @@ def main(arguments: Sequence[str]) -> None:
     parser.add_argument("--commit", default="", help="measure this earlier backstay instead")
     chosen = parser.parse_args(arguments)
     print(
-        "| etcd | revisions | database MiB | etcd allocates MiB | etcd's CPU s | slowest put ms | during a sleep | backstay |"
+        "| etcd | revisions | database MiB | etcd allocations, MiB | etcd CPU s | slowest put, ms | idle, ms | backstay |"
     )
     print("|---|---:|---:|---:|---:|---:|---:|---:|")
     for release in chosen.etcd.split(","):

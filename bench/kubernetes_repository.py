@@ -23,10 +23,12 @@ from tests.support.harness import peers
 from tests.support.kubernetes.small_api_server import small_api_server
 
 _NAMESPACE = "namespace-7"
-_INTRODUCTION = """In a cell such as "2.10, 1.90", the first figure is for an encrypted repository with two
-backups, and the second for the plain snapshot file. For `kube shell`, it is for `kube get` on the same
-repository. In the last row, the second figure is for a repository with a tenth of the
-namespaces, each of the same size."""
+_INTRODUCTION = """In a cell such as "2.10, 1.90", the first figure is for an encrypted repository that contains
+two backups. The second figure is the baseline, which is normally the same command run on an unencrypted snapshot file.
+Two rows use a different baseline:
+
+* `kube shell` is compared with `kube get` on the same repository.
+* The last row is compared with a repository that contains one tenth as many namespaces of the same size."""
 _MIB = 1 << 20
 _Words = Sequence[str | Path]
 
@@ -42,7 +44,7 @@ def main(arguments: list[str]) -> int:
     lines = [
         "## Kubernetes objects in a repository",
         "",
-        f"The store has {size / _MIB:,.0f} MiB in {namespaces} namespaces. {_INTRODUCTION}",
+        f"The database contains {size / _MIB:,.0f} MiB in {namespaces} namespaces. {_INTRODUCTION}",
         "",
         "| command | seconds | ratio | CPU s | ratio | private MiB |",
         "|---|---:|---:|---:|---:|---:|",
@@ -68,7 +70,7 @@ def _rows(size: int, namespaces: int) -> Iterator[tuple[str, _Words, _Words]]:
         small_api_server(etcd.endpoint, Path(scratch) / "kubeconfig") as server,
     ):
         plan: _Words = ["restore", "-n", _NAMESPACE, "--dry-run", "--kubeconfig", server.kubeconfig]
-        yield "the plan of its `kube restore`", [*plan, *repository], [*plan, *file]
+        yield "planning `kube restore` of a namespace", [*plan, *repository], [*plan, *file]
     yield "`kube top`", ["top", *repository], ["top", *file]
     pods, kubectl = ["pods", "-n", _NAMESPACE], peers.newest_kubernetes().directory / "kubectl"
     yield (

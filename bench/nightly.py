@@ -45,12 +45,14 @@ RUNS = {"the first run": 0, "a later run": 60}
 SAVE = "`etcdctl snapshot save`"
 INTRODUCTION = """## The nightly run
 
-`run` backs up to two local repositories, while a client puts. The first run of a day also drills both copies. *By hand* is
-a script: save, zstd, age, two copies, and one restore with a started etcd. *Read* is what comes from the repositories.
-etcd, the repositories and the scratch directory share one disk. So `run` keeps its temporary files
-[in memory](reference/host.md#memory); *private* counts them once for each mapping.
+In this benchmark, `run` backs up to two local repositories while a client writes to etcd. The first run of each day also performs
+a restore test for both repositories. The *manual* job is a script that saves a snapshot, compresses it with zstd, encrypts it with
+age, stores two copies, and tests one restore by starting etcd. *Read* is the amount of data read from the repositories.
 
-| store | job | seconds | ratio | CPU s | private MiB | read MiB | slowest put, ms |
+Because etcd, the repositories and the scratch directory share one disk, `run` keeps its temporary files
+[in memory](reference/host.md#memory). The *private* column counts these files once for each memory mapping.
+
+| database | job | seconds | ratio | CPU s | private MiB | read MiB | slowest put, ms |
 |---|---|---:|---:|---:|---:|---:|---:|"""
 BY_HAND = """
 etcdctl --endpoints "$SOURCE" snapshot save saved.db
@@ -148,7 +150,7 @@ def measure_peers(etcd: EtcdProcess) -> dict[str, Cost]:
             command = ["bash", "-eo", "pipefail", "-c", text]
             return beside_puts([etcd], lambda: Cost(measure.run(command, variables, allowed=(0,))))
 
-    return {SAVE: script(BY_HAND.splitlines()[1]), "by hand": script(BY_HAND)}
+    return {SAVE: script(BY_HAND.splitlines()[1]), "manual": script(BY_HAND)}
 
 
 def measure_runs(etcd: EtcdProcess, program: Program, keys: Path, jobs: Sequence[str]) -> dict[str, Cost]:
@@ -206,7 +208,8 @@ def measure_store(size: int, programs: Sequence[Program], runs: int, jobs: Seque
     rows = [row(store.label, job, [costs[job] for costs in rounds], peer) for job in rounds[0]]
     return (
         rows,
-        f"[Judging](reference/assessment.md) {store.label} with {secrets:,} encrypted Secrets takes {checks:.1f} s of CPU.",
+        f"[Checking a backup](reference/assessment.md) of {store.label} with {secrets:,} encrypted Secrets "
+        f"takes {checks:.1f} s of CPU.",
     )
 
 

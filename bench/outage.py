@@ -32,12 +32,16 @@ from tests.support.harness.peers import Peer
 from tests.support.hosts.kubelet import ControlPlane
 
 READING_SECONDS = 10
-INTRODUCTION = f"""## The outage
+INTRODUCTION = f"""## Recovery time
 
-etcd's data directory is lost, and the kubelet has started an empty etcd. The times end when the API server is ready. *By hand* is
-a script without a pause and without a check: move the manifests away, run `etcdutl snapshot restore` on a plain snapshot, and move
-the manifests back. `recover` reads an encrypted repository, whose newest backup has had a drill. *After "yes"* counts from the
-answer of a person who has read the plan for {READING_SECONDS} seconds. *Plan* is the time of `recover --plan`.
+In this benchmark, etcd's data directory has been lost and the kubelet has started an empty etcd. Each recovery is timed until the
+API server is ready.
+
+* *Manual* is a script that performs no checks and does not pause. It moves the manifests aside, runs `etcdutl snapshot restore`
+  on an unencrypted snapshot, and moves the manifests back.
+* `recover --yes` reads from an encrypted repository whose newest backup has passed a restore test.
+* *After "yes"* is measured from the moment that an operator confirms the plan, after reading it for {READING_SECONDS} seconds.
+* *Plan* is the run time of `recover --plan`.
 """
 
 
@@ -224,12 +228,12 @@ def main(arguments: list[str]) -> int:
         return 0
     lines = [
         INTRODUCTION,
-        '| store | by hand | `recover --yes` | ratio | after "yes" | ratio | plan |',
+        '| database | manual | `recover --yes` | ratio | after "yes" | ratio | plan |',
         "|---|---:|---:|---:|---:|---:|---:|",
     ]
     lines += (line(store, [measure(store, peer, chosen.directory) for _ in range(chosen.runs)]) for store in prepared)
     method = f"Medians of {chosen.runs} runs; {surroundings.file_system(chosen.directory)}; {surroundings.load()}."
-    document = "\n".join([*lines, "", f"{method} The kubelet and the API server are stand-ins."])
+    document = "\n".join([*lines, "", f"{method} The kubelet and the API server are simulated."])
     print(document)
     if chosen.write:
         publish("outage", document)

@@ -8,9 +8,12 @@ from bench.stores import Store
 MIB = 1 << 20
 LARGEST_REPEATED = 4 << 30
 """Each command runs only once on a larger store."""
-COLUMNS = """Times are medians, from the start of the process to its end. *Ratio* is ours / theirs: below 1, backstay is faster.
-In a cell such as "13, 8", the first figure is ours. *Private* memory is the highest of all runs, without mapped files, whose pages
-the kernel takes back when memory is short. The two commands run in turns, and their input is in the page cache."""
+COLUMNS = """Times are medians, measured from process start to exit.
+*Ratio* is backstay's time (*ours*) divided by the other tool's time
+(*theirs*), so a value below 1 means that backstay is faster. In a cell such as "13, 8", the first figure is for backstay.
+
+*Private* is the peak private memory across all runs. It excludes memory-mapped files, because the kernel can reclaim their pages.
+The two commands run alternately, with their input already in the page cache."""
 INTRODUCTION = f"""## Snapshots and data directories
 
 Each row compares a command of backstay (*ours*) with the command in the last column (*theirs*). Each row is measured separately, so

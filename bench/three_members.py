@@ -24,11 +24,11 @@ RUNS = {"the first run": 0, "a later run": 60}
 """The minute of each kind of run."""
 INTRODUCTION = """## Three members
 
-Three members share this machine and its disk, and a client puts on each. Before each job they are compacted as Kubernetes does it:
-up to the revision that they had at the previous compaction. The runs are those of the table above. *Hashes* counts how often a
-member has paused to compute HashKV.
+In this benchmark, three etcd members share one machine and one disk, and a client writes to each member. Before each job, the
+cluster is compacted in the same way as by Kubernetes, up to the revision that was current at the previous compaction. The jobs are
+the same as in the previous table. *Hashes* is the number of times that a member paused to compute HashKV.
 
-| store | job | seconds | hashes | slowest put, ms | in each round, ms |
+| database | job | seconds | hashes | slowest put, ms | in each round, ms |
 |---|---|---:|---:|---:|---|"""
 
 

@@ -25,11 +25,11 @@ PAGE = Path(__file__).resolve().parents[2] / "docs" / "guide" / "client.md"
 NAMES = ("backstay", "etcd3", "aetcd", "etcd3gw")
 PATIENCE_SECONDS = 20.0
 TITLES = {
-    "write": "write a key, and read it back",
-    "prefix": "read all keys below a prefix",
-    "add": "increment a counter by compare-and-swap",
-    "lock": "work under a lock",
-    "watch": "print each change below a prefix",
+    "write": "write a key and read it back",
+    "prefix": "read all keys with a prefix",
+    "add": "increment a counter with compare-and-swap",
+    "lock": "run code while holding a lock",
+    "watch": "watch a prefix and print each change",
 }
 
 
@@ -97,13 +97,13 @@ def restarted(etcd: EtcdProcess, lines: queue.Queue[str]) -> str:
         try:
             line = lines.get(timeout=PATIENCE_SECONDS)
         except queue.Empty:
-            return "waits forever, without an error"
+            return "hangs without an error"
         if line == "first-after":
-            return "continues, and misses nothing"
+            return "resumes without missing events"
         if line.startswith("RAISED "):
-            return f"ends with `{line.removeprefix('RAISED ')}`"
+            return f"raises `{line.removeprefix('RAISED ')}`"
         if line == "ENDED":
-            return "ends without an error"
+            return "stops without an error"
 
 
 def table(found: dict[str, dict[str, Any]]) -> str:
@@ -111,12 +111,12 @@ def table(found: dict[str, dict[str, Any]]) -> str:
     rows = [["", *(f"`{name}`" for name in found)], ["---", *("---:" for _ in found)]]
     for job, title in TITLES.items():
         cells = [f"{each['lines'][job]}" + (" (fails)" if job in each["failed"] else "") for each in found.values()]
-        rows.append([f"lines to {title}", *cells])
+        rows.append([f"lines of code to {title}", *cells])
     for call in ("put", "get"):
         rows.append([f"sequential `{call}` calls per second", *(f"{each[call]:,.0f}" for each in found.values())])
     for call in ("put", "get"):
-        rows.append([f"processor time of a {call}", *(f"{each[f'{call} cost']:,.0f} µs" for each in found.values())])
-    rows.append(["a watch, when the server restarts", *(each["restart"] for each in found.values())])
+        rows.append([f"CPU time per {call}", *(f"{each[f'{call} cost']:,.0f} µs" for each in found.values())])
+    rows.append(["behaviour of a watch when the server restarts", *(each["restart"] for each in found.values())])
     return "\n".join(f"| {' | '.join(row)} |" for row in rows)
 
 
