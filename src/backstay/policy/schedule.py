@@ -66,6 +66,26 @@ class Why(Enum):
     REQUESTED = "it was requested"
     ALERT = "only a backup can end the open alert"
 
+    @property
+    def description(self) -> str:
+        """The text for messages. The values cannot change, because they appear in JSON output."""
+        return _DESCRIPTIONS[self]
+
+
+_DESCRIPTIONS = {
+    Why.FIRST: "no backup exists yet",
+    Why.INTERVAL: "the tier's backup interval",
+    Why.SCHEDULE: "the tier's schedule",
+    Why.RPO: "needed to meet the RPO",
+    Why.RETRY: "the last run failed",
+    Why.CLOCK: "all backups are dated in the future",
+    Why.HISTORY: "etcd's history has diverged from the last backup",
+    Why.KEYS: "the cluster's keys have changed",
+    Why.AUTH: "etcd's users or roles have changed",
+    Why.REQUESTED: "requested manually",
+    Why.ALERT: "needed to resolve the open alert",
+}
+
 
 @dataclass(frozen=True, slots=True)
 class Run:

@@ -217,7 +217,7 @@ class Agent[Source]:
         elif plan.due and OWN_REASONS.isdisjoint(plan.due.values()):
             plan, outcomes = self._ask_due_copies(plan)
         for name, why in plan.due.items():
-            _log.info("a backup is due in %s: %s", name, why.value)
+            _log.info("a backup is due in %s: %s", name, why.description)
         if not plan.due:
             _log.info("the next backup of %s is not due until %s", self._promised.cluster, plan.next_start)
         memory = plan.memory

@@ -16,6 +16,7 @@ from operator import attrgetter
 from backstay.backups.retention.confirmed_marks import confirmation
 from backstay.blobs.interface import Blob
 from backstay.history.retained import uncompared_points
+from backstay.policy.retention.decide import describe_reason
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.maintenance_changes import Sweep
@@ -88,7 +89,9 @@ def judge(
     remove_history_of = {point.id for point in fading_points(decision)}
     ends = {name: f", at least until {end:%Y-%m-%d %H:%M} UTC" for name, end in kept_until(decision, policy).items()}
     reasons = {
-        name: f"retained by the policy: {why[0]}{ends.get(name, '')}" for name, why in decision.reasons.items() if why
+        name: f"retained by the policy: {describe_reason(why[0])}{ends.get(name, '')}"
+        for name, why in decision.reasons.items()
+        if why
     }
     return Judgement(
         keep_reasons=reasons,

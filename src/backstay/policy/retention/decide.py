@@ -15,19 +15,33 @@ lazy from backstay.policy.retention.last_readable import last_readable
 HELD = "held"
 PINNED = "in use by a restore"
 FUTURE = "dated in the future"
-WITHIN = "within the period in which all backups are kept"
-BEFORE_WINDOW = "the latest backup before the period in which all are kept"
-MINIMUM_POINTS = "one of the most recent backups"
-MINIMUM_SPAN = "the latest backup older than the minimum span"
-LINEAGE = "the latest backup in its lineage"
-VERIFIED = "the latest backup with the highest verification level"
-OLDEST = "the oldest backup, kept until the retention period is fully covered"
-NOT_COPIED = "not stored in any other repository"
-UNCOMPARED = "not yet compared with a later backup"
-READABLE = "later backups are missing a key or a file"
-EXTRA = "an extra backup, retained for seven days"
-LATER = "deletion deferred: at most 20% of backups are deleted at once"
+WITHIN = "all backups of this age are kept"
+BEFORE_WINDOW = "the newest one before the period in which all are kept"
+MINIMUM_POINTS = "one of the newest"
+MINIMUM_SPAN = "the newest that is older than the minimum span"
+LINEAGE = "the newest of its history"
+VERIFIED = "the newest with the best verification"
+OLDEST = "the oldest, until backups cover the whole time of the policy"
+NOT_COPIED = "no other repository has it"
+UNCOMPARED = "no later backup was compared with it"
+READABLE = "later backups lack a key or a file"
+EXTRA = "an extra backup, which stays for seven days"
+LATER = "deleted later: at most a fifth of all backups at once"
 
+_DESCRIPTIONS = {
+    WITHIN: "within the period in which all backups are kept",
+    BEFORE_WINDOW: "the latest backup before the period in which all are kept",
+    MINIMUM_POINTS: "one of the most recent backups",
+    MINIMUM_SPAN: "the latest backup older than the minimum span",
+    LINEAGE: "the latest backup in its lineage",
+    VERIFIED: "the latest backup with the highest verification level",
+    OLDEST: "the oldest backup, kept until the retention period is fully covered",
+    NOT_COPIED: "not stored in any other repository",
+    UNCOMPARED: "not yet compared with a later backup",
+    READABLE: "later backups are missing a key or a file",
+    EXTRA: "an extra backup, retained for seven days",
+    LATER: "deletion deferred: at most 20% of backups are deleted at once",
+}
 _PROTECTIONS = {
     HELD: "held",
     UNCOMPARED: "not compared",
@@ -248,3 +262,8 @@ def _is_filling(times: Sequence[datetime], anchor: datetime, policy: Policy) -> 
         return False
     longest = max(policy.every_rule, key=lambda rule: rule.within.length, default=None)
     return not isinstance(longest, Count) or len(_buckets(longest, times, policy)) < longest.number
+
+
+def describe_reason(reason: str) -> str:
+    """Return the text for a reason in messages. The reasons themselves cannot change, because they appear in JSON output."""
+    return _DESCRIPTIONS.get(reason, reason)

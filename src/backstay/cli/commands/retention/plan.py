@@ -15,7 +15,7 @@ from backstay.cli.output.tables import Cell, columns
 from backstay.cli.output.times import ZONE_NOTE, day, time_cell, time_plain
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment, options
-from backstay.policy.retention.decide import short_reasons
+from backstay.policy.retention.decide import describe_reason, short_reasons
 from backstay.policy.retention.expiry import kept_until
 from backstay.policy.retention.guards import Guard
 from backstay.policy.retention.periods import Period
@@ -128,7 +128,10 @@ def as_text(plan: Plan, policy_source: str, *, verbose: bool) -> str:
     fading = {point.id for point in plan.remove_history_of}
     lines = [_table(plan, fading), ""]
     if is_screen() and verbose:
-        lines += [*(f"{point.id}: {'; '.join(decision.reasons[point.id])}" for point in decision.keep), ""]
+        lines += [
+            *(f"{point.id}: {'; '.join(map(describe_reason, decision.reasons[point.id]))}" for point in decision.keep),
+            "",
+        ]
     rules = ", ".join(map(str, plan.policy.every_rule)) or _without_rules(plan.policy)
     if is_screen():
         stay = counted(len(decision.keep), "backup will be kept", "backups will be kept")
@@ -167,7 +170,7 @@ def _table(plan: Plan, fading: Collection[str]) -> str:
                 point.cluster,
                 Cell("keep without history", "keep*") if point.id in fading else action,
                 "" if end is None else Cell(f"{end:%Y-%m-%d}", day(end)),
-                Cell("; ".join(reasons), ", ".join(short_reasons(reasons, plan.policy))),
+                Cell("; ".join(map(describe_reason, reasons)), ", ".join(short_reasons(reasons, plan.policy))),
             )
         )
     has_one_cluster = len({point.cluster for point in decision.points}) == 1

@@ -92,7 +92,7 @@ def plan_text(plan: AgentPlan) -> str:
             if plan.due
             else ", except for an extra backup because of a deletion"
         )
-    rows = [(name, time_cell(next_run.start), next_run.why.value) for name, next_run in plan.plans.items()]
+    rows = [(name, time_cell(next_run.start), next_run.why.description) for name, next_run in plan.plans.items()]
     problems = [f"{name} is unreachable: {problem}" for name, problem in plan.unreachable.items()]
     return "\n".join(
         [head, "", columns(("REPOSITORY", Cell("DUE", "DUE (UTC)"), "WHY"), rows), *map(wrapped_lines, problems)]

@@ -41,6 +41,11 @@ from backstay.text.sizes import read_size
 from backstay.text.values import size_text
 
 _FOREVER = timedelta(days=366_000)
+_REMOVAL_REASONS = {
+    Reason.DELETED: "deleted by an operator, and a newer valid backup exists",
+    Reason.EXPIRED: "older than --keep, and a newer valid backup exists",
+    Reason.EXPIRED_BAD: "invalid and older than --keep, and a newer valid backup exists",
+}
 
 
 @own_command(
@@ -244,7 +249,9 @@ def _cleanup_plain(location: str, cleanup: Cleanup) -> dict[str, Plain]:
 
 def _plan_line(destination: Destination, cleanup: Cleanup) -> str:
     rows = [f"{destination.store.location}: would save a backup"]
-    rows += [f"  would delete {name}: {cleanup.decision.why[name].value}" for name in cleanup.decision.remove]
+    rows += [
+        f"  would delete {name}: {_REMOVAL_REASONS[cleanup.decision.why[name]]}" for name in cleanup.decision.remove
+    ]
     rows += [f"  invalid: {name}: {flaw}" for name, flaw in cleanup.flaws.items()]
     return "\n".join([*rows, *_strangers(cleanup)])
 
