@@ -16,8 +16,8 @@ TWO_CLUSTERS = FindingKind(
     "cluster and some to the other.",
     "choose which cluster to keep (after a recovery, keep the recovered one); keys that exist only in the other "
     "cluster will be lost. On each host of the other cluster, run `sudo backstay recover --stand-by`, then `sudo "
-    "backstay recover --join URL --founder ID`, using the client URL and member ID of a member of the cluster that "
-    "you are keeping",
+    "backstay recover --join URL --founder ID`. For URL and ID, use the client URL and member ID of any member in "
+    "the cluster that you are keeping",
 )
 CLUSTER_EMPTIED = FindingKind(
     "cluster-emptied",
@@ -34,8 +34,8 @@ MEMBERS_NOT_JOINED = FindingKind(
     Severity.WARNING,
     "The cluster was recovered on this host, but the other hosts have not rejoined it. Until they do, this host's "
     "disk is a single point of failure.",
-    "on each of the other hosts, run `sudo backstay recover --join URL --founder ID`, using the client URL and "
-    "member ID of this member",
+    "on each of the other hosts, run `sudo backstay recover --join URL --founder ID`, where URL and ID are this "
+    "member's client URL and member ID",
 )
 MEMBER_REMOVED = FindingKind(
     "member-removed",
@@ -50,7 +50,7 @@ MANIFEST_UNSEALED = FindingKind(
     Severity.NOTE,
     "If this host loses its etcd data, etcd may bootstrap a new, empty cluster alongside the existing one. The API "
     "server on this host would then show an empty Kubernetes cluster. The --initial-cluster-state=existing flag "
-    "prevents this, but it is not set. kubeadm may remove the flag during any upgrade.",
+    "would prevent this, but the flag is not set. kubeadm may remove the flag during any upgrade.",
     "add --initial-cluster-state=existing to the etcd configuration, and add it again after each `kubeadm upgrade`",
 )
 CLUSTER_MISMATCH = FindingKind(
@@ -74,18 +74,18 @@ MEMBER_BEHIND = FindingKind(
     Severity.WARNING,
     "The other members are running, but etcd on this host has stopped or keeps crashing. As a result, this member's "
     "data is out of date.",
-    "fix the problem shown in the `last end` (last exit) row of the doctor output. If this member's data is corrupt, "
-    "replace it with a copy from the other members by running `sudo backstay recover --join URL`, where URL is the "
-    "client URL of a running member",
+    "fix the problem shown in the `last end` row of the doctor output, which describes why etcd last exited. If this "
+    "member's data is corrupt, replace it with a copy from the other members by running `sudo backstay recover "
+    "--join URL`, where URL is the client URL of a running member",
 )
 MEMBER_AHEAD = FindingKind(
     "member-ahead",
     Severity.ERROR,
     "This member has acknowledged writes that are missing from the active members. Either the other members' disks "
     "were wiped or restored while this host was down, or the cluster was recovered without this member. If you start "
-    "it, Raft could mix the two diverged histories.",
-    "do not start etcd on this host. Run `backstay recover` with --hosts, which shows each member's data and asks "
-    "which to keep",
+    "this member, Raft could mix its history with the diverged history of the other members.",
+    "do not start etcd on this host. Run `backstay recover` with --hosts to compare the members' data and choose "
+    "which data to keep",
 )
 MEMBER_DIFFERS = FindingKind(
     "member-differs",
@@ -97,8 +97,8 @@ MEMBER_DIFFERS = FindingKind(
 ALREADY_MEMBER = FindingKind(
     "already-member",
     Severity.ERROR,
-    "etcd has no data and cannot join its cluster. Either this host has lost its data and its old member is still in "
-    "the member list, or --initial-cluster does not match the cluster's member list.",
+    "etcd has no data and cannot join its cluster. Either this host lost its data but is still registered as a "
+    "member, or --initial-cluster does not match the cluster's member list.",
     "rejoin this host to the cluster with `sudo backstay recover --join URL`, where URL is the client URL of a "
     "running member; no data will be lost, because the other members have a complete copy",
 )
@@ -155,11 +155,12 @@ MEMBER_DOUBLED = FindingKind(
     "member-doubled",
     Severity.WARNING,
     "The member list contains two members with the same name or peer URL. Often one of them belongs to a host that "
-    "has been replaced; upgrading to etcd 3.6 can also bring back a removed member. If one of the two is not "
-    "running, the cluster tolerates fewer failures and new members may be unable to join.",
+    "has been replaced. Upgrading to etcd 3.6 can also cause a removed member to reappear. If one of the duplicates "
+    "is not running, the cluster tolerates fewer failures and new members may be unable to join.",
     "list the IDs of the running members with `sudo backstay ctl endpoint status --cluster -w table`. If only one of "
-    "the duplicate members is running, save a snapshot, then remove the stale member during a quiet period, because "
-    "the removal can crash etcd 3.6 once. If both are running, give one of them a different --name",
+    "the duplicate members is running, save a snapshot and then remove the stale member. Do this during a quiet "
+    "period, because the removal can cause a one-time crash in etcd 3.6. If both members are running, give one of "
+    "them a different --name",
 )
 MEMBER_LIST_DAMAGED = FindingKind(
     "member-list-damaged",
@@ -174,8 +175,8 @@ PEER_URL_DEFAULT = FindingKind(
     "peer-url-default",
     Severity.WARNING,
     "This member is registered with the peer URL http://localhost:2380, so members on other hosts cannot connect to "
-    "it. This usually means that a backup was restored without --initial-cluster. If that was done on several hosts, "
-    "each of them is now running a separate cluster.",
+    "it. This usually means that a backup was restored without --initial-cluster. If several hosts were restored "
+    "this way, each host is now running a separate cluster.",
     "update the peer URL with `sudo backstay doctor --fix --cause server-address-old`, then run doctor on the other hosts",
 )
 SERVER_ADDRESS_OLD = FindingKind(
@@ -277,7 +278,7 @@ NO_QUORUM = FindingKind(
     "etcd is running but cannot serve writes or linearizable reads because it has no leader. To elect a leader, a "
     "majority of members must be running and able to reach each other.",
     "try to start the other members first. If they are permanently lost, create a new cluster from the best "
-    "remaining data; see `backstay recover --help` for an example with three hosts",
+    "surviving copy of the data; see `backstay recover --help` for an example with three hosts",
 )
 NO_LEADER = FindingKind(
     "no-leader",
@@ -303,8 +304,8 @@ MEMBER_NOT_STARTED = FindingKind(
     Severity.WARNING,
     "The member list contains a voting member that has never started. Because this member counts towards the quorum "
     "size, the cluster tolerates fewer failures.",
-    "start etcd on that member's host with an empty data directory (a member added to an existing cluster needs "
-    "--initial-cluster-state=existing), or remove the member if the cluster still has quorum",
+    "start etcd on that member's host with an empty data directory. If the member was added to an existing cluster, "
+    "also set --initial-cluster-state=existing. Alternatively, if the cluster still has quorum, remove the member",
 )
 MEMBERS_MOVED = FindingKind(
     "members-moved",
@@ -315,20 +316,20 @@ MEMBERS_MOVED = FindingKind(
     "if you need the data, run `backstay recover --hosts LIST`. If you cannot use SSH, choose the host whose data "
     "the new cluster should use. Then run `sudo backstay recover --stand-by --for NAME` on every host, where NAME is "
     "the etcd --name of the chosen host. This command stops the control plane and prints the next steps. If the data "
-    "is left over from an earlier installation, give etcd an empty data directory on each host instead",
+    "is left over from an earlier installation, start etcd with an empty data directory on each host instead",
 )
 NOT_HEALTHY = FindingKind(
     "not-healthy",
     Severity.ERROR,
-    "A cluster is unhealthy, but none of the other checks found a cause on this host.",
+    "An etcd cluster is unhealthy, but doctor could not find the cause on this host.",
     "run doctor with --hosts to check all hosts in the cluster; to check a second etcd on this host, use --data-dir",
 )
 HASHES_DIFFER = FindingKind(
     "hashes-differ",
     Severity.ERROR,
     "The members have inconsistent data: their hashes (HashKV) differ at the same revision.",
-    "do not compact, defragment or restart etcd. Run `backstay recover` with --hosts, which shows each member's data "
-    "and asks which is correct; the majority is not necessarily right",
+    "do not compact, defragment or restart etcd. Run `backstay recover` with --hosts to compare the members' data "
+    "and choose the correct copy; the data on the majority of members is not necessarily correct",
 )
 ALARM_CORRUPT = FindingKind(
     "alarm-corrupt",
@@ -414,15 +415,16 @@ LOG_TOO_OLD = FindingKind(
 LEARNERS_KEPT = FindingKind(
     "learners-kept",
     Severity.ERROR,
-    "etcd 3.6 and 3.7 cannot start because several voting members are still recorded as learners in the data (`too "
-    "many learner members`).",
+    "etcd 3.6 and 3.7 cannot start because several voting members are incorrectly recorded as learners (`too many "
+    "learner members`).",
     "start every member once on etcd 3.5.24 or a later 3.5 release, which repairs the member list; then upgrade again",
 )
 MEMBERS_KEPT = FindingKind(
     "members-kept",
     Severity.ERROR,
     "The database contains an outdated member list, often left by a restore with etcdctl 3.4. etcd 3.5 ignores this "
-    "list, but 3.6 uses it, so former members reappear and the cluster rejects membership changes.",
+    "list, but etcd 3.6 reads it. On 3.6, former members therefore reappear and the cluster rejects membership "
+    "changes.",
     "before upgrading, start every member once on etcd 3.5.26 or a later 3.5 release, which repairs the member list",
 )
 MINOR_SKIPPED = FindingKind(

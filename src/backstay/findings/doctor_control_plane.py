@@ -5,8 +5,9 @@ from backstay.errors.findings import FindingKind, Severity
 LOCKED_OUT = FindingKind(
     "locked-out",
     Severity.ERROR,
-    "The API server is running but denies access to the administrator in admin.conf.",
-    "renew the certificate in admin.conf, or use super-admin.conf to recreate the deleted ClusterRoleBinding for its group",
+    "The API server is running but denies access with the credentials in admin.conf.",
+    "renew the certificate in admin.conf. If the ClusterRoleBinding for the administrator's group was deleted, use "
+    "super-admin.conf to recreate the binding",
 )
 
 API_SERVER_NOT_READY = FindingKind(
@@ -55,8 +56,7 @@ TIMER_MISSING = FindingKind(
 BACKUP_OLD = FindingKind(
     "backup-old",
     Severity.WARNING,
-    "The latest backup is more than a day old. If etcd loses its data, writes made since that backup cannot be "
-    "restored from it.",
+    "The latest backup is more than a day old. If etcd loses its data, this backup cannot restore any writes made since then.",
     "take a backup now with `sudo backstay snapshot save FILE`; if backups are scheduled, check that the job is still working",
 )
 BACKUP_FAILING = FindingKind(
@@ -79,30 +79,31 @@ BACKUP_AHEAD = FindingKind(
     "The latest backup has a higher revision than the running etcd. If the backup belongs to this cluster, etcd has "
     "reverted to an earlier state: either it started with an empty data directory, or an older backup was restored. "
     "Kubernetes may appear healthy even though objects are missing.",
-    "list the missing objects with `sudo backstay kube lost --from FILE`, where FILE is the backup; if they belong "
-    "to this cluster, restore individual objects (`backstay kube restore --help`) or the whole cluster (`backstay "
-    "recover`)",
+    "list the missing objects with `sudo backstay kube lost --from FILE`, where FILE is the backup. If those objects "
+    "belong to this cluster, restore them individually (`backstay kube restore --help`) or restore the whole cluster "
+    "(`backstay recover`)",
 )
 KEYS_GONE = FindingKind(
     "keys-gone",
     Severity.WARNING,
-    "The number of user keys has dropped by more than `max_key_loss` allows. In case the deletion was accidental, "
-    "the last backup taken before it is placed on hold (protected from expiry). `backstay status` reports the same "
-    "problem as `history-break`.",
+    "The number of user keys has dropped by more than `max_key_loss` allows. Because the deletion may have been "
+    "accidental, backstay places the preceding backup on hold so that it does not expire. `backstay status` reports "
+    "the same problem as `history-break`.",
     "list the missing objects with `sudo backstay kube lost`; if the deletion was intentional, run `backstay hold "
     "remove --reason TEXT`",
 )
 BACKUP_FILES = FindingKind(
     "backup-files",
     Severity.WARNING,
-    "A --backups directory contains files that are corrupt, incomplete, unreadable or from a different cluster.",
+    "A directory specified with --backups contains files that are corrupt, incomplete, unreadable or from a "
+    "different cluster.",
     "run `sudo backstay verify DIR` to see what is wrong with each file",
 )
 BACKUPS_LOCKED = FindingKind(
     "backups-locked",
     Severity.NOTE,
-    "A --backups directory contains encrypted files for which doctor has no private key. doctor could only compare "
-    "each file with the SHA-256 checksum in its .json metadata file, if it has one.",
+    "A directory specified with --backups contains encrypted files that doctor cannot decrypt. Without the private "
+    "key, doctor could only verify the SHA-256 checksums of files that have a .json metadata file.",
     "verify the files on a host that has the private key; for files encrypted with age, add --identity FILE",
 )
 ON_DATA_DISK = FindingKind(
@@ -127,8 +128,8 @@ KEY_MISSING = FindingKind(
     "The API server's EncryptionConfiguration is missing a key that is needed to decrypt data in etcd. The file was "
     "deleted or overwritten, for example by an installer that generated a new key.",
     "do not restart an API server that is still working, because it may have the encryption key in memory. Find the "
-    "previous file on another control-plane host or in your installer's inventory, and add its key to the current "
-    "file. Keep the current key as well, because newer objects are encrypted with it",
+    "previous EncryptionConfiguration on another control-plane host or in your installer's inventory, and add the "
+    "old key to the current file. Keep the current key as well, because newer objects are encrypted with it",
 )
 
 MANIFEST_COPY = FindingKind(
@@ -156,8 +157,8 @@ KUBELET_FAILS = FindingKind(
 IMAGE_MISSING = FindingKind(
     "image-missing",
     Severity.ERROR,
-    "An image required by a control-plane pod is missing from this host. The kubelet cannot start or restart the pod "
-    "unless it can pull the image. The kubelet may have garbage-collected the image because the disk was nearly full.",
+    "An image required by a control-plane pod is missing from this host. Until the image can be pulled, the kubelet "
+    "cannot start or restart the pod. The image may have been garbage-collected because the disk was nearly full.",
     "pull the image or import it from another host; if the image name is wrong, fix the manifest",
 )
 POD_NOT_STARTED = FindingKind(
@@ -176,11 +177,11 @@ ENDED_FROM_OUTSIDE = FindingKind(
 CGROUPS_UNSUITABLE = FindingKind(
     "cgroups-unsuitable",
     Severity.ERROR,
-    "etcd is not being started because the kubelet, k3s or RKE2 exits immediately. Either the kernel's memory cgroup "
-    "is unavailable, or the kubelet refuses to run on cgroup v1.",
-    "check the log of the service that is exiting. If it mentions the memory cgroup, add cgroup_memory=1 and "
-    "cgroup_enable=memory to the kernel command line. If it reports that the host is using cgroup v1, switch the "
-    "host to cgroup v2. In either case, reboot the host",
+    "etcd is not being started because the kubelet, k3s or RKE2 exits immediately. Either the memory cgroup "
+    "controller is unavailable, or the kubelet refuses to run on cgroup v1.",
+    "check the log of the service that is exiting. If the log mentions the memory cgroup, add cgroup_memory=1 and "
+    "cgroup_enable=memory to the kernel command line. If the error is about cgroup v1, switch the host to cgroup v2. "
+    "In either case, reboot the host",
 )
 
 FILES_MISSING = FindingKind(

@@ -34,8 +34,8 @@ NOTHING_STARTS_ETCD = FindingKind(
     "nothing-starts-etcd",
     Severity.ERROR,
     "This host no longer has a container, systemd unit or manifest to start etcd. The etcd data still exists.",
-    "make a copy of the data directory first, because an installer may delete it; then reinstall etcd with the "
-    "cluster's original installer, using the same data directory",
+    "copy the data directory first, because an installer may delete it. Then reinstall etcd with the cluster's "
+    "original installer and the same data directory",
 )
 UNIT_UNREADABLE = FindingKind(
     "unit-unreadable",
@@ -62,8 +62,8 @@ SERVER_NOT_RUNNING = FindingKind(
     "server-not-running",
     Severity.ERROR,
     "The k3s or RKE2 server on this host is not running.",
-    "start the server with `sudo systemctl start UNIT`, where UNIT is its systemd unit; if it exits again, check "
-    "`sudo journalctl -u UNIT` for the reason",
+    "start the server with `sudo systemctl start UNIT`, where UNIT is the name of the systemd unit; if the server "
+    "exits again, check `sudo journalctl -u UNIT` for the reason",
 )
 PERMISSION_MISSING = FindingKind(
     "permission-missing",
@@ -91,7 +91,7 @@ PKI_NOT_RESTORED = FindingKind(
     "Nodes and users are locked out because the recovered cluster is not using its original PKI keys. A new "
     "installation generated different keys, and the recovery left them in place.",
     "run `sudo backstay recover --pki restore` to restore the keys from the backup. If all nodes and users have "
-    "already switched to the new keys, add this code to `accept_warnings` instead",
+    "already switched to the new keys, suppress this warning instead by adding its code to `accept_warnings`",
 )
 REPAIR_OPEN = FindingKind(
     "repair-open",
@@ -129,13 +129,13 @@ ETCD_NOT_LISTENING = FindingKind(
 PROCESS_STOPPED = FindingKind(
     "process-stopped",
     Severity.ERROR,
-    "The etcd process has been suspended by a signal: it still exists but is not executing.",
+    "The etcd process has been suspended by a signal and will not run until it is resumed.",
     "resume the process by sending it SIGCONT or running `sudo backstay doctor --fix`",
 )
 CREDENTIALS_REFUSED = FindingKind(
     "credentials-refused",
     Severity.ERROR,
-    "The etcd port is open, but doctor could not authenticate with its credentials.",
+    "The etcd port is open, but doctor could not authenticate to etcd.",
     "run `sudo backstay doctor` so that it can read the etcd TLS keys, or specify other credentials with --cacert, "
     "--cert and --key, or with --user",
 )
@@ -155,7 +155,7 @@ DATABASE_LOCKED = FindingKind(
     "database-locked",
     Severity.ERROR,
     "Another process holds a lock on the etcd database or WAL. etcd cannot start until that process releases the lock.",
-    "stop the process that holds the lock; it is often a second etcd or a tool that reads the database",
+    "stop the process that holds the lock, which is often a second etcd instance or a tool that reads the database",
 )
 PROGRAM_UNUSABLE = FindingKind(
     "program-unusable",
@@ -175,15 +175,15 @@ CONTAINER_UNUSABLE = FindingKind(
 OUT_OF_MEMORY = FindingKind(
     "out-of-memory",
     Severity.ERROR,
-    "etcd crashes because it needs more memory than this host has, or than its systemd unit or container allows.",
+    "etcd crashes because it needs more memory than its host, systemd unit or container provides.",
     "give etcd more memory: increase MemoryMax= in its systemd unit or its container memory limit, or stop other "
     "processes on this host",
 )
 SERVICE_TYPE_WRONG = FindingKind(
     "service-type-wrong",
     Severity.ERROR,
-    "systemd stops etcd after the start timeout because the unit has the wrong Type=: systemd waits for the process "
-    "to fork or exit, and etcd does neither.",
+    "systemd stops etcd after the start timeout because the unit has the wrong Type= setting. systemd waits for the "
+    "process to fork or exit, but etcd keeps running in the foreground.",
     "set Type=notify in the etcd unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
 MEMORY_REFUSED = FindingKind(
@@ -191,8 +191,8 @@ MEMORY_REFUSED = FindingKind(
     Severity.ERROR,
     "The kernel refused to memory-map the etcd database. By default, etcd reserves 10 GiB of virtual memory for the "
     "database, although it usually uses far less.",
-    "remove `ulimit -v` from the etcd start script or LimitAS= from its unit; if you change the unit, run `sudo "
-    "systemctl daemon-reload`; then start etcd",
+    "remove `ulimit -v` from the etcd start script, or remove LimitAS= from the etcd unit and run `sudo systemctl "
+    "daemon-reload`. Then start etcd",
 )
 THREADS_REFUSED = FindingKind(
     "threads-refused",
@@ -212,28 +212,27 @@ PROGRAM_INCOMPATIBLE = FindingKind(
 DEPENDENCY_FAILED = FindingKind(
     "dependency-failed",
     Severity.ERROR,
-    "systemd has not started etcd because a unit that it depends on, such as a disk mount, has failed.",
+    "systemd has not started etcd because one of its dependencies, such as a disk mount, has failed.",
     "find the failed unit with `systemctl list-units --failed`, fix and start it, then start etcd",
 )
 NOTICE_IGNORED = FindingKind(
     "notice-ignored",
     Severity.ERROR,
-    "systemd stops etcd after the start timeout. etcd sends its readiness notification, but systemd ignores it "
-    "because the unit starts etcd through a shell or another wrapper.",
+    "systemd stops etcd after the start timeout. Because the unit starts etcd through a shell or another wrapper, "
+    "systemd ignores the readiness notification from etcd.",
     "set NotifyAccess=all in the etcd unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
 UNIT_COMMAND_FAILED = FindingKind(
     "unit-command-failed",
     Severity.ERROR,
-    "systemd cannot start etcd, or stops it after starting, because another command in the unit (ExecStartPre= or "
-    "ExecStartPost=) is failing.",
-    "run `systemctl status UNIT` to see the failing command and its output. Fix the cause, or fix the unit and run "
-    "`sudo systemctl daemon-reload`; then start etcd",
+    "The etcd service fails because an ExecStartPre= or ExecStartPost= command in its systemd unit is failing.",
+    "run `systemctl status UNIT` to see the failing command and its output. Fix the problem, run `sudo systemctl "
+    "daemon-reload` if you edited the unit, then start etcd",
 )
 SOLVED = FindingKind(
     "last-failure-solved",
     Severity.NOTE,
-    "etcd exited because of a problem that has since been resolved, but has not been restarted.",
+    "etcd has not been restarted, although the problem that caused it to exit has been resolved.",
     "start etcd; if it exits again, rerun `sudo backstay doctor`",
 )
 
@@ -264,14 +263,14 @@ SETTINGS_UNREADABLE = FindingKind(
 OWN_NAME_MISSING = FindingKind(
     "own-name-missing",
     Severity.ERROR,
-    "etcd has no data yet and cannot start because --initial-cluster does not include this member's name and peer URL.",
+    "etcd cannot bootstrap this member because --initial-cluster does not include the member's name and peer URL.",
     "add NAME=URL to --initial-cluster, using the values of --name and --initial-advertise-peer-urls; if etcd "
     "already has data in another directory, fix --data-dir instead",
 )
 DISCOVERY_FAILED = FindingKind(
     "discovery-failed",
     Severity.ERROR,
-    "etcd has no data and cannot start because it cannot get a member list from the discovery service or DNS.",
+    "etcd cannot bootstrap because it cannot get a member list from the discovery service or DNS.",
     "list the members in --initial-cluster instead, create a new discovery token (each token works for only one "
     "cluster), or fix the DNS SRV records",
 )
@@ -317,7 +316,7 @@ CERTIFICATE_EXPIRES_SOON = FindingKind(
 CERTIFICATE_NAMES = FindingKind(
     "certificate-names",
     Severity.ERROR,
-    "A client or another member is rejecting a certificate because it does not include the host's name or IP address.",
+    "A client or another member is rejecting a certificate that does not include the host's name or IP address.",
     "issue a new certificate that includes the missing hostnames and IP addresses",
 )
 CERTIFICATE_ISSUER = FindingKind(
@@ -338,9 +337,9 @@ CERTIFICATE_UNREADABLE = FindingKind(
     "certificate-unreadable",
     Severity.ERROR,
     "etcd or the API server cannot start because a configured certificate or private key is missing or invalid.",
-    "restore the file. If it is lost, regenerate it with kubeadm: move the certificate and its key aside, then run "
-    "`sudo kubeadm init phase certs all --config FILE`, where FILE is the cluster's kubeadm configuration. This "
-    "requires the CA private key. Never move the CA files aside",
+    "restore the missing or invalid file. If you do not have a copy, regenerate it with kubeadm: move the "
+    "certificate and its key aside, then run `sudo kubeadm init phase certs all --config FILE`, where FILE is the "
+    "cluster's kubeadm configuration. This command requires the CA private key, so never move the CA files aside",
 )
 CERTIFICATE_USAGE = FindingKind(
     "certificate-usage",
@@ -374,7 +373,7 @@ CERTIFICATE_NOT_LOADED = FindingKind(
 AUTHORITY_NOT_LOADED = FindingKind(
     "authority-not-loaded",
     Severity.ERROR,
-    "etcd is rejecting certificates signed by its new CA because it loads the CA only at startup.",
+    "etcd is rejecting certificates signed by the new CA because it loads the CA certificate only at startup.",
     "restart etcd on each host, then restart its clients, such as the API server",
 )
 CLOCK_UNSYNCHRONIZED = FindingKind(
@@ -382,7 +381,8 @@ CLOCK_UNSYNCHRONIZED = FindingKind(
     Severity.WARNING,
     "The clock on this host is not synchronised. If the time is wrong, valid certificates may be rejected as expired "
     "or not yet valid.",
-    "install and start chrony or systemd-timesyncd; if `date -u` shows the correct time, this can wait until after a recovery",
+    "install and start chrony or systemd-timesyncd; if `date -u` shows the correct time, you can postpone this until "
+    "after the recovery",
 )
 
 INSTALLATION_UNREADABLE = FindingKind(

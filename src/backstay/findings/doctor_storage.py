@@ -6,8 +6,8 @@ DATABASE_DAMAGED = FindingKind(
     "database-damaged",
     Severity.ERROR,
     "An etcd database is corrupt: etcd will either panic when reading it or serve incorrect data.",
-    "do not delete the data directory, because its WAL may contain the most recent writes; run `sudo backstay "
-    "doctor` to find the best source to recover from: another member, this member's own files or a backup",
+    "do not delete the data directory, because its WAL may contain the most recent writes. Run `sudo backstay "
+    "doctor` to find out whether to recover from another member, from this member's files or from a backup",
 )
 LOG_EMPTY = FindingKind(
     "log-empty",
@@ -44,7 +44,7 @@ DATA_REMOVED = FindingKind(
     "not find its current data. If the `member/snap` or `member/wal` directory is also missing, etcd will exit "
     "within 30 seconds.",
     "do not stop or restart etcd yet. (1) Immediately run `sudo backstay snapshot save FILE`. If that fails, copy "
-    "the database from the /proc path shown in the finding. (2) If the files were moved within the same file system, "
+    "the database from the /proc path that doctor reports. (2) If the files were moved within the same file system, "
     "move them back and rerun doctor. (3) Otherwise, if the other members have quorum, run `sudo backstay recover "
     "--join URL --cluster-name MEMBER-NAME` with the client URL of one of them. (4) If this is the only member, stop "
     "its clients and repeat step 1 to capture their last writes. Then run `sudo backstay recover --from FILE "
@@ -129,15 +129,15 @@ BACKUP_DISK_LOW = FindingKind(
     "backup-disk-low",
     Severity.WARNING,
     "The backup disk does not have enough free space for two more backups, so upcoming backups may fail.",
-    "free up space on this disk or keep fewer backups. If you use `snapshot rotate`, reduce its --keep period, as in "
-    "`backstay snapshot rotate DIR --keep 14d`. That command needs space for one extra backup, because it saves the "
-    "new backup before deleting old ones. By default, it always keeps the latest three backups and does not delete "
-    "backups that it did not create",
+    "free up space on this disk or keep fewer backups. If you use `snapshot rotate`, reduce the --keep period, as in "
+    "`backstay snapshot rotate DIR --keep 14d`. Leave space for one extra backup, because the command saves the new "
+    "backup before deleting old ones. By default, the latest three backups are always kept, and so are backups that "
+    "`snapshot rotate` did not create",
 )
 FILE_SYSTEM_UNSUITABLE = FindingKind(
     "file-system-unsuitable",
     Severity.ERROR,
-    "etcd cannot use the file system that holds its data because file locking, fsync or mmap fails on it. This can "
+    "etcd cannot use its data directory because file locking, fsync or mmap fails on that file system. This can "
     "happen on network file systems and on directories shared between a virtual machine and its host.",
     "do not restore a backup, because the data is still there. Stop etcd and copy its data directory to a local ext4 "
     "or XFS disk. If etcd runs as a static pod, set the hostPath of its data volume to the new path; otherwise, "
@@ -160,10 +160,10 @@ WRITE_FORBIDDEN = FindingKind(
 OTHER_DISK = FindingKind(
     "other-disk",
     Severity.ERROR,
-    "The wrong disk is mounted at the etcd data directory: it contains an operating system instead of etcd data. "
-    "Device names in /etc/fstab, such as /dev/sdb, can refer to a different disk after a reboot.",
-    "unmount the wrong disk without modifying it. Find the etcd disk with `lsblk -f`, specify it by UUID in "
-    "/etc/fstab, and mount it",
+    "The wrong disk is mounted at the etcd data directory: the disk contains an operating system instead of etcd "
+    "data. Device names in /etc/fstab, such as /dev/sdb, can refer to a different disk after a reboot.",
+    "unmount the wrong disk without modifying it. Find the UUID of the etcd disk with `lsblk -f`, use that UUID in "
+    "/etc/fstab, and mount the disk",
 )
 DISK_UNMOUNTED = FindingKind(
     "disk-unmounted",
@@ -211,9 +211,9 @@ CLOSED_TO_ETCD = FindingKind(
     Severity.ERROR,
     "etcd does not have permission to open a file that it needs. This often happens when the data was restored as "
     "root but etcd runs as a different user.",
-    "run `sudo backstay doctor --fix` to make the user that runs etcd the owner of the data and private keys; if "
-    "ownership is already correct, check the permissions of the file and its parent directories, and any SELinux or "
-    "AppArmor rules",
+    "run `sudo backstay doctor --fix` to change the owner of the data and private keys to the user that runs etcd. "
+    "If ownership is already correct, check the permissions of the file and its parent directories, and any SELinux "
+    "or AppArmor rules",
 )
 
 QUOTA_EXCEEDED = FindingKind(
@@ -282,8 +282,8 @@ ETCD_CRASHES = FindingKind(
     "etcd-crashes",
     Severity.WARNING,
     "etcd is currently up but is crashing repeatedly.",
-    "if etcd is running out of memory, increase its limit or stop other processes; if it panics, upgrade to the "
-    "latest patch release; otherwise, find out what is killing it",
+    "if etcd is running out of memory, increase its memory limit or stop other processes. If the log shows a panic, "
+    "upgrade to the latest patch release. Otherwise, find out what is killing the etcd process",
 )
 PROCESS_STARVED = FindingKind(
     "process-starved",
@@ -302,14 +302,14 @@ HEAVY_REQUESTS = FindingKind(
     "heavy-requests",
     Severity.WARNING,
     "Large requests are keeping a member busy and delaying other requests.",
-    "identify the client that sends them (on Kubernetes, check the API server audit log), and change it to poll less "
-    "often, paginate or use a watch",
+    "identify the client that sends the large requests (on Kubernetes, check the API server audit log). Then change "
+    "the client to poll less often, paginate or use a watch",
 )
 SLOW_NETWORK = FindingKind(
     "slow-network",
     Severity.WARNING,
     "The network between one member and the others is slow.",
-    "check for a saturated or lossy link to the member's host; if the member is intentionally remote, set "
+    "check for a saturated or lossy link to the member's host. If the member is intentionally at a remote site, set "
     "--heartbeat-interval to the round-trip time and --election-timeout to ten times that value on all members",
 )
 ETCD_UNSTABLE = FindingKind(

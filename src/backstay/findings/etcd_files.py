@@ -25,7 +25,7 @@ PAGE_DAMAGED = FindingKind(
 PAGE_UNPACKED = FindingKind(
     "bbolt-page-unpacked",
     Severity.WARNING,
-    "A database page has gaps between its entries and is probably corrupt. Some entries may be missing.",
+    "A database page has unexpected free space between its entries and is probably corrupt. Some entries may be missing.",
     _OTHER_COPY,
 )
 PAGE_SHARED = FindingKind(
@@ -50,8 +50,8 @@ KEY_SIZE = FindingKind(
 SINGLE_CHILD = FindingKind(
     "bbolt-single-child",
     Severity.WARNING,
-    "A branch page in the database has fewer than two children. `bbolt check` accepts this, but etcd can panic when "
-    "it deletes a key under that page.",
+    "A branch page in the database has fewer than two children. `bbolt check` does not report this as an error, but "
+    "etcd can panic when it deletes a key under that page.",
     "rebuild the database from this file with `backstay snapshot restore FILE --data-dir DIR`. If the file is a copy "
     "of `member/snap/db`, add --skip-hash-check",
 )
@@ -85,21 +85,21 @@ MORE = FindingKind(
 DIRECTORY_NO_MEMBER = FindingKind(
     "directory-no-member",
     Severity.ERROR,
-    "The directory does not contain a `member` subdirectory. Either it is not an etcd data directory, or etcd has "
-    "never been started with it.",
+    "The directory does not contain a `member` subdirectory. Either the path is not an etcd data directory, or etcd "
+    "has never been started there.",
     "specify the directory that contains `member`",
 )
 DIRECTORY_NO_LOG = FindingKind(
     "directory-no-log",
     Severity.ERROR,
-    "The WAL in `member/wal` is missing, along with the most recent writes. If etcd starts from this directory, it "
-    "will either accept new writes and lose them, or never become ready.",
+    "The WAL in `member/wal` is missing, along with the most recent writes. If you start etcd from this directory, "
+    "it may never become ready, or it may accept new writes and then lose them.",
     "do not start etcd from this directory. (1) If a majority of members are still healthy, run `sudo backstay "
     "recover --join URL` with the client URL of a healthy member. (2) If a multi-member cluster has permanently lost "
-    "quorum, create a new cluster from the best remaining data; see `backstay recover --help` for a three-host "
-    "example. (3) If this is a single-member cluster, build a new data directory NEW from the database in the broken "
-    "directory with `sudo backstay snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`, adding "
-    "this member's --name, --initial-cluster and --initial-advertise-peer-urls. Then start etcd with NEW as its data "
+    "quorum, create a new cluster from the best surviving copy of the data; see `backstay recover --help` for a "
+    "three-host example. (3) If this is a single-member cluster, restore its database into a new directory with "
+    "`sudo backstay snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`. Add this member's --name, "
+    "--initial-cluster and --initial-advertise-peer-urls to the command. Then start etcd with NEW as its data "
     "directory",
 )
 DIRECTORY_NO_DATABASE = FindingKind(
@@ -139,7 +139,7 @@ DIRECTORY_RECEIVED_DATABASE = FindingKind(
 DIRECTORY_REPAIRED = FindingKind(
     "directory-repaired",
     Severity.NOTE,
-    "etcd found a corrupt file in this directory during a previous startup and renamed or copied it.",
+    "During a previous startup, etcd renamed or copied a corrupt file that it found in this directory.",
     "no action is needed; if this happens again, check the etcd log",
 )
 DIRECTORY_LEFTOVER = FindingKind(
@@ -168,7 +168,7 @@ RAFT_SNAPSHOT_MISSING = FindingKind(
     "raft-snapshot-missing",
     Severity.WARNING,
     "The WAL refers to Raft snapshots, but all of their .snap files are missing or corrupt. Without these files, "
-    "etcd 3.6 and earlier need the complete WAL, from the first entry onwards, to start. etcd 3.7 does not need "
+    "etcd 3.6 and earlier can start only if the WAL is complete from the first entry onwards. etcd 3.7 does not need "
     ".snap files.",
     "no action is needed if etcd starts. If it does not start and a majority of members are still healthy, run `sudo "
     "backstay recover --join URL` with the client URL of a healthy member. If no members are running, create a new "
@@ -191,35 +191,37 @@ RECORD_INVALID = FindingKind(
 RECORD_INCONSISTENT = FindingKind(
     "record-inconsistent",
     Severity.ERROR,
-    "A record was modified after etcd wrote it. For example, the revision inside the record differs from the "
-    "revision under which it is stored, or its version is inconsistent with earlier records for the same key.",
+    "A record was modified after etcd wrote it. For example, the record may be stored under the wrong revision, or "
+    "its version may be inconsistent with earlier records for the same key.",
     _OTHER_SNAPSHOT,
 )
 REVISION_GAP = FindingKind(
     "revision-gap",
     Severity.ERROR,
-    "Revisions are missing, so writes were lost. This can happen if the database file is copied while etcd is running.",
+    "Some writes have been lost because revisions are missing from the database. This can happen if the database "
+    "file is copied while etcd is running.",
     _OTHER_SNAPSHOT,
 )
 VERSION_GAP = FindingKind(
     "version-gap",
     Severity.WARNING,
-    "The version numbers of a key have gaps. No keys or values have been lost. However, if etcd starts from this "
-    "file, the next write to that key gets an incorrect version or create revision, which can cause members to "
-    "diverge. `backstay serve` 0.5.0 and earlier wrote such files after a compaction.",
+    "The version numbers stored for a key are not consecutive. No keys or values have been lost. However, if etcd "
+    "starts from this file, the next write to that key gets an incorrect version or create revision, which can cause "
+    "members to diverge. `backstay serve` 0.5.0 and earlier wrote such files after a compaction.",
     "do not use this file with etcd or etcdutl; restore it with `backstay snapshot restore FILE --data-dir NEW`, "
     "which corrects the version numbers",
 )
 RECORD_UNUSUAL = FindingKind(
     "record-unusual",
     Severity.WARNING,
-    "A record is readable, but is not encoded the way etcd would encode it. It may be corrupt or may have been "
-    "written by another tool.",
+    "A record is readable, but does not use the standard etcd encoding. It may be corrupt or may have been written "
+    "by another tool.",
     "if possible, use a backup that passes `backstay snapshot verify BACKUP` without this warning. If the file is "
-    "very recent, you can compare it with a healthy member instead: run `backstay hashkv FILE --as 3.5.21`, "
-    "replacing 3.5.21 with the member's etcd version, and run `etcdctl endpoint hashkv --rev N` on the member, where "
-    "N is the file's revision. If the hashes match, the file contains the same data as the member. This comparison "
-    "is only possible until the member's next compaction, which Kubernetes triggers every five minutes by default",
+    "very recent, you can compare it with a healthy member instead. First run `backstay hashkv FILE --as 3.5.21`, "
+    "replacing 3.5.21 with the member's etcd version. Then run `etcdctl endpoint hashkv --rev N` on the member, "
+    "where N is the file's revision. If the hashes match, the file contains the same data as the member. This "
+    "comparison is only possible until the member's next compaction, which Kubernetes triggers every five minutes by "
+    "default",
 )
 TOMBSTONE_STRAY = FindingKind(
     "tombstone-stray",
@@ -227,10 +229,11 @@ TOMBSTONE_STRAY = FindingKind(
     "A record deletes a key that did not exist. The record is harmless in itself, but etcd does not write such "
     "records, so the file may be corrupt.",
     "if possible, use a backup that passes `backstay snapshot verify BACKUP` without this warning. If the file is "
-    "very recent, you can compare it with a healthy member instead: run `backstay hashkv FILE --as 3.5.21`, "
-    "replacing 3.5.21 with the member's etcd version, and run `etcdctl endpoint hashkv --rev N` on the member, where "
-    "N is the file's revision. If the hashes match, the file contains the same data as the member. This comparison "
-    "is only possible until the member's next compaction, which Kubernetes triggers every five minutes by default",
+    "very recent, you can compare it with a healthy member instead. First run `backstay hashkv FILE --as 3.5.21`, "
+    "replacing 3.5.21 with the member's etcd version. Then run `etcdctl endpoint hashkv --rev N` on the member, "
+    "where N is the file's revision. If the hashes match, the file contains the same data as the member. This "
+    "comparison is only possible until the member's next compaction, which Kubernetes triggers every five minutes by "
+    "default",
 )
 
 DATABASE_BEHIND_SNAPSHOT = FindingKind(
@@ -238,8 +241,8 @@ DATABASE_BEHIND_SNAPSHOT = FindingKind(
     Severity.ERROR,
     "The database is missing writes that precede the latest Raft snapshot. This can be caused by a power failure or "
     "by replacing the database with an older copy. etcd replays only the WAL entries after that snapshot, so it "
-    "cannot fill the gap and panics on every start (`failed to recover v3 backend from snapshot`). The missing "
-    "writes may still be in the WAL.",
+    "cannot recover the earlier writes and panics on every start (`failed to recover v3 backend from snapshot`). The "
+    "missing writes may still be in the WAL.",
     "if a majority of members are still healthy, run `sudo backstay recover --join URL` with the client URL of a "
     "healthy member. If this is the only member, run `sudo backstay recover --from DIR`, which replays the writes "
     "from the WAL into the database. If several members have failed, see `backstay recover --help`. To write the "
@@ -255,8 +258,9 @@ _RESTORE_SNAPSHOT = (
 LOG_TORN_TAIL = FindingKind(
     "log-torn-tail",
     Severity.WARNING,
-    "The last WAL record is incomplete, usually because the machine or etcd stopped while writing it. etcd removes "
-    "the record the next time it starts. If other members committed this write, etcd receives it from them again.",
+    "The last WAL record is incomplete, usually because the machine or etcd stopped in the middle of a write. etcd "
+    "removes the record at the next startup. If the other members committed this write, they will replicate it to "
+    "this member again.",
     "no action is normally needed. If the file was copied or modified manually, use an intact copy instead",
 )
 LOG_DAMAGED = FindingKind(
@@ -275,14 +279,14 @@ LOG_GAP = FindingKind(
 LOG_ENDS_EARLY = FindingKind(
     "log-ends-early",
     Severity.ERROR,
-    "The end of the WAL is missing entries that the cluster had already committed. If etcd starts from this "
-    "directory, it will panic, never become ready, or accept writes and lose them.",
+    "The end of the WAL is missing entries that the cluster had already committed. If you start etcd from this "
+    "directory, it may panic, never become ready, or lose writes that it has accepted.",
     "do not start etcd from this directory. (1) If a majority of members are still healthy, run `sudo backstay "
     "recover --join URL` with the client URL of a healthy member. (2) If a multi-member cluster has permanently lost "
-    "quorum, create a new cluster from the best remaining data; see `backstay recover --help` for a three-host "
-    "example. (3) If this is a single-member cluster, build a new data directory NEW from the database in the broken "
-    "directory with `sudo backstay snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`, adding "
-    "this member's --name, --initial-cluster and --initial-advertise-peer-urls. Then start etcd with NEW as its data "
+    "quorum, create a new cluster from the best surviving copy of the data; see `backstay recover --help` for a "
+    "three-host example. (3) If this is a single-member cluster, restore its database into a new directory with "
+    "`sudo backstay snapshot restore DIR/member/snap/db --skip-hash-check --data-dir NEW`. Add this member's --name, "
+    "--initial-cluster and --initial-advertise-peer-urls to the command. Then start etcd with NEW as its data "
     "directory",
 )
 LOG_METADATA_MISMATCH = FindingKind(
@@ -319,16 +323,16 @@ LOG_SEGMENT_MISSING = FindingKind(
 LOG_SEGMENT_NAME = FindingKind(
     "log-segment-name",
     Severity.WARNING,
-    "A .wal file does not follow etcd's naming scheme, so etcd and backstay ignore it. In a data directory, backstay "
-    "reports it as `directory-unknown-name`.",
+    "A .wal file does not follow the etcd naming scheme, so etcd and backstay ignore it. If the file is in a data "
+    "directory, backstay reports this problem as `directory-unknown-name`.",
     "rename the file back to its original name, or move it out of the directory",
 )
 
 GAPS_LEFT = FindingKind(
     "version-gap-left",
     Severity.WARNING,
-    "The version numbers of a key have gaps that `backstay serve` has not repaired. `backstay serve` still returns "
-    "the correct data, but etcd would store incorrect versions if you started it from this directory or from one of "
-    "its snapshots.",
+    "The version numbers stored for a key are not consecutive, and `backstay serve` has not corrected them. "
+    "`backstay serve` still returns the correct data. However, etcd would store incorrect version numbers if you "
+    "started it from this directory or from a snapshot of this data.",
     "before migrating to etcd, compact the database at its current revision and then run `backstay ctl defrag`",
 )

@@ -7,7 +7,7 @@ VERSION_UNREADABLE = FindingKind(
     Severity.ERROR,
     "The target Kubernetes release (--target-version) cannot read objects stored in this API version. On that "
     "release, `kubectl get` can fail for the entire resource type.",
-    "before upgrading, rewrite the objects so that the API server stores them in a newer version",
+    "before upgrading Kubernetes, rewrite the objects so that the API server stores them in a newer API version",
 )
 NOT_SERVED = FindingKind(
     "kube-version-not-served",
@@ -44,7 +44,7 @@ NO_NAMESPACE = FindingKind(
     "kube-no-namespace",
     Severity.WARNING,
     "Some objects belong to a namespace that does not exist, so they are easy to overlook.",
-    "recreate the namespace. To remove the objects, delete the namespace afterwards",
+    "recreate the namespace. If you want to remove the objects, delete the namespace again afterwards",
 )
 NO_DEFINITION = FindingKind(
     "kube-no-definition",
@@ -96,7 +96,8 @@ PLAIN = FindingKind(
 NOT_REWRITTEN = FindingKind(
     "kube-not-encrypted",
     Severity.ERROR,
-    "The EncryptionConfiguration covers this resource, but objects that were written earlier are still stored in plain text.",
+    "Encryption at rest is enabled for this resource, but objects that were written before it was enabled are still "
+    "stored in plain text.",
     "rewrite the objects so that the API server encrypts them: kubectl get RESOURCE -A -o json | kubectl replace -f -",
 )
 PLAIN_PAST = FindingKind(
@@ -109,15 +110,16 @@ PLAIN_PAST = FindingKind(
 STALE = FindingKind(
     "kube-stale-key",
     Severity.WARNING,
-    "Some objects are still encrypted with an older key or provider instead of the first one in the EncryptionConfiguration.",
+    "Some objects are still encrypted with an older key or provider, not with the one listed first in the "
+    "EncryptionConfiguration.",
     "rewrite the objects before you remove the old key from the configuration: kubectl get RESOURCE -A -o json | "
     "kubectl replace -f -",
 )
 UNREADABLE = FindingKind(
     "kube-unreadable",
     Severity.ERROR,
-    "These objects cannot be decrypted with any key in the EncryptionConfiguration. The API server cannot list the "
-    "resource as long as they exist.",
+    "These objects cannot be decrypted with any key in the EncryptionConfiguration. As long as these objects exist, "
+    "list requests for the resource will fail.",
     "add the old key back to the EncryptionConfiguration, after the current key",
 )
 IDENTITY_FIRST = FindingKind(
@@ -151,8 +153,8 @@ BOOTSTRAP = FindingKind(
 OTHER_NAME = FindingKind(
     "kube-other-name",
     Severity.ERROR,
-    "An object's name differs from the name in its etcd key, so the value may have been copied from another key or "
-    "forged. This is possible even if the value is encrypted at rest with aescbc or secretbox.",
+    "An object's name differs from the name in its etcd key, so the value may have been forged or copied from "
+    "another key. Encryption at rest with aescbc or secretbox does not prevent this.",
     "compare the object with an older backup and restore the correct version from that backup",
 )
 DAMAGED = FindingKind(

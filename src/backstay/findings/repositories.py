@@ -11,26 +11,25 @@ POINT_NOT_DRILLED = FindingKind(
 DRILL_INCOMPLETE = FindingKind(
     "drill-incomplete",
     Severity.WARNING,
-    "The drill is incomplete: the backup was restored, but could not be tested with a real etcd. Either no etcd "
-    "binary was found, or authentication is enabled in the backed-up cluster.",
+    "The drill (restore test) is incomplete: the backup was restored, but could not be tested with a real etcd. "
+    "Either no etcd binary was found, or the backup has etcd authentication enabled.",
     "specify the etcd binary with --etcd FILE; if authentication is enabled, add --user NAME:PASSWORD",
 )
 
 ARCHIVE_DAMAGED = FindingKind(
     "archive-damaged",
     Severity.ERROR,
-    "A file in the change archive is missing, corrupt or has been replaced. Point-in-time recovery is not possible "
-    "between the first change in that file and the next backup.",
-    "run `backstay backup REPO` on the archiving host; if that host still has a local copy of the missing changes, "
-    "the new backup repairs the gap",
+    "A file in the change archive is missing, corrupt or has been replaced. Point-in-time recovery is unavailable "
+    "for the period from the start of that file until the next backup.",
+    "run `backstay backup REPO` on the host that archives changes. If that host still has a local copy of the "
+    "missing changes, the new backup fills the gap in the archive",
 )
 ARCHIVE_UNREAD = FindingKind(
     "archive-unread",
     Severity.WARNING,
     "Part of the change archive was not verified because none of the specified private keys can decrypt it.",
-    "add --identity FILE for each private key that you have. If the warning persists, the repository's `keys/` "
-    "directory may be incomplete. Compare it with `keys/` in a replica of the repository, and copy any missing files "
-    "from there",
+    "add --identity FILE for each private key that you have. If the warning persists, files may be missing from the "
+    "repository's `keys/` directory; copy them from the same directory in a replica of the repository",
 )
 
 _OTHER = "restore a different backup or use a replica of the repository, then run `backstay repair REPO`"
@@ -68,8 +67,8 @@ POINT_NOT_REBUILT = FindingKind(
 POINT_SEALED = FindingKind(
     "point-sealed",
     Severity.WARNING,
-    "None of the specified private keys can decrypt this backup, so backstay checked only that its files are "
-    "complete and intact.",
+    "None of the specified private keys can decrypt this backup. backstay could only check that the encrypted files "
+    "are complete and intact.",
     "specify the private key with --identity FILE or BACKSTAY_IDENTITY",
 )
 OBJECTS_UNUSED = FindingKind(
@@ -90,12 +89,12 @@ ROW_BROKEN = FindingKind(
 MERGE_WRONG = FindingKind(
     "merge-wrong",
     Severity.ERROR,
-    "A merged data file is corrupt or differs from the original files, so it may be forged. Merged files are created "
-    "when a host combines the data files of several backups to save space. backstay ignores this merged file and "
-    "keeps the originals.",
-    "find out which host merged the files. If its signing key may be compromised, revoke it with `backstay revoke "
-    "REPO HOST --from BACKUP --root-key KIT`, where BACKUP is the first backup that you do not trust and KIT is the "
-    "recovery kit",
+    "A merged data file is corrupt or differs from the original files, which may indicate tampering. Merged files "
+    "are created when a host combines the data files of several backups to save space. backstay ignores this merged "
+    "file and keeps the originals.",
+    "find out which host merged the files. If that host's signing key may be compromised, revoke the host with "
+    "`backstay revoke REPO HOST --from BACKUP --root-key KIT`, where BACKUP is the first backup that you do not "
+    "trust and KIT is the recovery kit",
 )
 
 NOT_LOCKED = FindingKind(
@@ -141,9 +140,9 @@ STORE_KEEPS_OBJECTS = FindingKind(
     Severity.NOTE,
     "These credentials do not have permission to delete objects. The small test object that backstay wrote remains "
     "in the storage, and expired backups must be deleted with different credentials.",
-    "if this restriction is unintended, grant the credentials permission to delete objects. If it is meant to "
-    "protect the backups, also enable versioning or Object Lock. Without one of these, an attacker who has the "
-    "credentials can still overwrite the backups",
+    "if this restriction is unintended, grant the credentials permission to delete objects. If the restriction is "
+    "meant to protect the backups, also enable versioning or Object Lock, because an attacker with these credentials "
+    "could otherwise still overwrite the backups",
 )
 STORE_CLOCK_DIFFERS = FindingKind(
     "store-clock-differs",
@@ -154,8 +153,7 @@ STORE_CLOCK_DIFFERS = FindingKind(
 STORE_LOCK_FORGOTTEN = FindingKind(
     "store-lock-forgotten",
     Severity.WARNING,
-    "The storage does not enforce object locks. It accepted a lock on a test object, but then allowed backstay to "
-    "delete that object.",
+    "The storage does not enforce object locks: backstay was able to delete a test object after locking it.",
     "do not rely on object locks in this storage to protect backups from deletion",
 )
 STORE_RETAINS_OBJECTS = FindingKind(
@@ -176,8 +174,8 @@ STORE_EXPIRES_OBJECTS = FindingKind(
 STORE_KEEPS_VERSIONS = FindingKind(
     "store-keeps-versions",
     Severity.WARNING,
-    "Versioning is enabled on the bucket, so deleted backups use space until a lifecycle rule removes them. If "
-    "backstay cannot read the bucket's lifecycle rules, it reports this as a note instead of a warning.",
+    "Versioning is enabled on the bucket, so deleted backups use space until a lifecycle rule removes them. This is "
+    "reported as a note instead of a warning if backstay cannot read the bucket's lifecycle rules.",
     "add a lifecycle rule that removes noncurrent versions and expired delete markers",
 )
 
@@ -186,6 +184,6 @@ NAME_SHARED = FindingKind(
     Severity.WARNING,
     "Two clusters are being backed up under the same name. Because backstay cannot distinguish their backups, a "
     "backup of one cluster may cause a scheduled backup of the other to be skipped.",
-    "rename one of the clusters in its backstay.toml (`[clusters.NAME]`). Until then, select backups by ID from "
-    "`backstay list REPO`, and check which cluster each belongs to with `backstay show REPO --at ID`",
+    "rename one of the clusters in its backstay.toml (`[clusters.NAME]`). Until then, select backups by ID: list the "
+    "IDs with `backstay list REPO`, and run `backstay show REPO --at ID` to see which cluster a backup belongs to",
 )

@@ -20,7 +20,7 @@ BUCKET_UNKNOWN = FindingKind(
     "bucket-unknown",
     Severity.NOTE,
     "The file contains a bucket (a database table) that is not used by any etcd release. etcd ignores the bucket and "
-    "does not delete it.",
+    "leaves it in place.",
     "no action is needed if you know which tool created the bucket; otherwise compare this file with another backup",
 )
 ROOT_STRAY = FindingKind(
@@ -33,29 +33,28 @@ ROOT_STRAY = FindingKind(
 HOT_COPY = FindingKind(
     "hot-copy-suspected",
     Severity.ERROR,
-    "The file has no SHA-256 checksum and shows corruption typical of a database that was copied while etcd was "
-    "writing to it.",
+    "The file appears to have been copied while etcd was writing to it: the database is corrupt and has no SHA-256 checksum.",
     "do not restore this file; save a new one with `backstay snapshot save FILE`, or copy the database while etcd is stopped",
 )
 REACHABLE_FEW = FindingKind(
     "reachable-few",
     Severity.WARNING,
     "Only a small part of the file is in use. This is normal after a compaction has removed many deleted or "
-    "overwritten values, but it can also mean that the file was copied while etcd was writing to it.",
+    "overwritten values. However, the same symptom can appear if the file was copied while etcd was running.",
     "run `backstay snapshot status FILE` and check that the revision and key count are plausible. After a "
     "compaction, you can shrink the etcd database with `backstay defragment`",
 )
 COMPACTION_MARKERS = FindingKind(
     "compaction-markers-inverted",
     Severity.ERROR,
-    "The file is corrupt: its metadata shows a finished compaction that was never scheduled.",
+    "The file is corrupt: according to its metadata, a compaction finished even though it was never scheduled.",
     "use an intact copy of this file, or a different backup",
 )
 COMPACTION_UNFINISHED = FindingKind(
     "compaction-unfinished",
     Severity.NOTE,
-    "A compaction was in progress when the file was saved. etcd will finish it the next time it starts. Revisions "
-    "below the compact revision cannot be read.",
+    "A compaction was in progress when the file was saved. etcd will finish the compaction at the next startup. "
+    "Revisions below the compact revision cannot be read.",
     "no action is needed",
 )
 COMPACTION_AHEAD = FindingKind(
@@ -77,31 +76,31 @@ LEASE_MISSING = FindingKind(
 CONF_STATE_STALE = FindingKind(
     "conf-state-stale",
     Severity.NOTE,
-    "The file contains two member lists, one maintained by etcd and one by Raft. The Raft list is from a previous "
-    "cluster, which is normal after a restore with etcdctl or etcdutl.",
-    "no action is needed; etcd accepts this, and restoring with backstay writes new member lists",
+    "The file contains two different member lists, one maintained by etcd and one by Raft. The Raft list is left "
+    "over from a previous cluster. This is normal after a restore with etcdctl or etcdutl.",
+    "no action is needed; etcd runs normally with this file, and restoring with backstay writes new member lists",
 )
 LEARNER_STALE = FindingKind(
     "learner-stale",
     Severity.WARNING,
     "The file lists a voting member as a learner, because etcd 3.5.1 to 3.5.19 did not persist learner promotions. "
     "etcd 3.6 may refuse to start.",
-    "no action is needed for a restore, which writes a new member list; upgrade a running cluster to 3.5.26 or later "
-    "before upgrading it to 3.6",
+    "no action is needed before a restore, because restoring writes a new member list. If the cluster is still "
+    "running, upgrade it to 3.5.26 or later before you move to 3.6",
 )
 MEMBER_ZOMBIE = FindingKind(
     "member-zombie",
     Severity.WARNING,
     "The file lists the same member as both active and removed.",
-    "no action is needed for a restore, which writes a new member list; upgrade a running cluster to 3.5.26 or "
-    "later, which repairs the list",
+    "no action is needed before a restore, because restoring writes a new member list. To repair the list in a "
+    "running cluster, upgrade to etcd 3.5.26 or later",
 )
 ALARM_INSIDE = FindingKind(
     "alarm-inside",
     Severity.WARNING,
-    "The file contains an active alarm, so etcd will reject writes if it is started from this data.",
-    "`recover` clears the alarm automatically. With other commands, restore with `--clear-alarms` or run `backstay "
-    "ctl alarm disarm` after etcd has started. Then fix the cause of the alarm",
+    "The file contains an active alarm, so etcd will reject writes after starting from this data.",
+    "`recover` clears the alarm automatically. If you restore with another command, add `--clear-alarms` or run "
+    "`backstay ctl alarm disarm` after etcd has started. Then fix the cause of the alarm",
 )
 AUTH_ENABLED = FindingKind(
     "auth-enabled",
@@ -127,8 +126,8 @@ DOWNGRADE = FindingKind(
 RELEASE_SUSPECT = FindingKind(
     "release-suspect",
     Severity.NOTE,
-    "etcd 3.5.0 to 3.5.2 can lose writes on a member during a crash. This data loss cannot be detected by checking "
-    "this file alone.",
+    "etcd 3.5.0 to 3.5.2 can lose writes when a member crashes. This data loss cannot be detected by checking this "
+    "file alone.",
     "upgrade etcd. If the cluster is still running, run `sudo backstay doctor` on an etcd host before you restore "
     "this file, to check that all members have the same data",
 )
@@ -166,17 +165,16 @@ ENTRY_UNKNOWN = FindingKind(
 DATABASE_MISSING = FindingKind(
     "database-missing",
     Severity.WARNING,
-    "The data directory does not contain a database. The WAL is complete, so backstay rebuilt all data from it. etcd "
-    "can also rebuild the database from the WAL, but it refuses to start if the directory contains any Raft "
-    "snapshots.",
+    "The data directory does not contain a database. Because the WAL is complete, backstay used it to rebuild all of "
+    "the data. etcd can do the same, but refuses to start if the directory contains any Raft snapshots.",
     "create a new data directory from this one with `backstay snapshot restore DIR --data-dir NEW`, and find out why "
     "`member/snap/db` was deleted",
 )
 LOG_ENTRY_UNUSABLE = FindingKind(
     "log-entry-unusable",
     Severity.ERROR,
-    "backstay cannot apply a WAL entry, so it did not read the entries after it. The entry cannot be decoded, "
-    "contains an unknown request, or depends on a record that is not in the database. etcd panics on such an entry.",
+    "backstay stopped reading the WAL at an entry that it could not apply. The entry cannot be decoded, contains an "
+    "unknown request, or depends on a record that is not in the database. etcd would panic on this entry.",
     "do not delete the directory. If a majority of members are still healthy, run `sudo backstay recover --join URL` "
     "with the client URL of a healthy member. Otherwise, restore the most recent valid snapshot into a new "
     "directory; you can check a snapshot with `backstay snapshot verify BACKUP`",
@@ -185,8 +183,8 @@ PASSWORD_LOST = FindingKind(
     "password-lost",
     Severity.WARNING,
     "An etcd user will be unable to log in after this data is restored. The user's new password exists only in the "
-    "WAL, where etcd 3.4 stores it in plain text. The database requires a password hash, which backstay does not "
-    "compute.",
+    "WAL, where etcd 3.4 stores it in plain text. backstay cannot add the password to the database because it does "
+    "not compute password hashes.",
     "after the restore, reset the password with `backstay ctl user passwd USER`",
 )
 
@@ -195,8 +193,8 @@ LOG_BEYOND_COMMIT = FindingKind(
     Severity.WARNING,
     "backstay skipped the last WAL entries because this member has no record of whether the cluster committed them. "
     "Some of these writes may have been acknowledged to clients.",
-    "if a majority of members are running, read from a running member instead; otherwise, if this directory has the "
-    "most recent data, add --adopt-log to include the entries",
+    "if a majority of members are running, read the data from one of them instead. Otherwise, if this directory has "
+    "the most recent data, add --adopt-log to include the skipped WAL entries",
 )
 
 MEMBER_OUTVOTED = FindingKind(
@@ -219,8 +217,8 @@ MEMBER_RELEASE_SUSPECT = FindingKind(
 HASH_NOT_COMPARED = FindingKind(
     "hashkv-not-compared",
     Severity.WARNING,
-    "The snapshot could not be compared with the member's data because the member did not return a comparable hash "
-    "(HashKV). All other checks were performed.",
+    "backstay could not verify the snapshot against the member's data, because the member did not return a usable "
+    "hash (HashKV). All other checks were performed.",
     "fix the cause reported in this warning, then save the snapshot again",
 )
 MEMBER_NOT_COMPARED = FindingKind(
@@ -234,15 +232,15 @@ MEMBER_NOT_COMPARED = FindingKind(
 TRAILER_MISSING = FindingKind(
     "snapshot-trailer-missing",
     Severity.WARNING,
-    "The file does not end with a SHA-256 checksum, so backstay cannot check whether it has been modified since it "
-    "was saved. It is either a copy of `member/snap/db` or an incomplete snapshot.",
+    "The file does not end with a SHA-256 checksum, so backstay cannot detect whether it has been modified. The file "
+    "is either a copy of `member/snap/db` or an incomplete snapshot.",
     "use a file created by `backstay snapshot save FILE` if you have one; if this file is a complete copy of "
     "`member/snap/db`, you can restore it with `--skip-hash-check`",
 )
 TRAILER_WRONG = FindingKind(
     "snapshot-trailer-wrong",
     Severity.ERROR,
-    "The SHA-256 checksum at the end of the file does not match, so the file has been modified since it was saved.",
+    "The SHA-256 checksum at the end of the file does not match the contents, so the file was modified after being saved.",
     "use an intact copy of this snapshot",
 )
 SIZE_ODD = FindingKind(

@@ -40,13 +40,13 @@ class BreakKind(Enum):
 
 
 _DESCRIPTIONS = {
-    BreakKind.WENT_BACK: "etcd went back to an earlier revision because it was wiped or restored",
-    BreakKind.OTHER_HISTORY: "etcd's history has diverged because it was wiped or restored",
+    BreakKind.WENT_BACK: "etcd was wiped or restored, and has reverted to an earlier revision",
+    BreakKind.OTHER_HISTORY: "etcd was wiped or restored, so its history has diverged",
     BreakKind.CHANGES_LOST: "etcd has reverted to older data and is missing changes that were already archived",
     BreakKind.KEYS_LOST: "etcd has lost more keys than `max_key_loss` allows",
     BreakKind.ALL_KEYS_LOST: "etcd has lost all user keys, which exceeds `max_key_loss`",
     BreakKind.REVERTED: "the host that took the backup was rolled back, and etcd may have been rolled back with it",
-    BreakKind.NEW_HOSTS: "all backup hosts are new, so they cannot check whether etcd still contains the data in this backup",
+    BreakKind.NEW_HOSTS: "all backup hosts are new, so they cannot verify that etcd still contains this backup's data",
 }
 
 

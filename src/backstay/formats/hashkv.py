@@ -116,7 +116,7 @@ def check_revision(at: int, current: Revision, compact_revision: Revision, rule:
     if wanted < lowest and at != 0:
         raise errors.RevisionCompacted(
             "mvcc: required revision has been compacted",
-            why=f"revision {wanted} was requested, but the oldest available is {lowest}",
+            why=f"revision {wanted} was requested, but the oldest available revision is {lowest}",
         )
     return wanted
 

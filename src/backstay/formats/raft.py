@@ -209,7 +209,9 @@ def decode_conf_state(data: bytes) -> ConfState:
                 identifier, position = protowire.read_varint(value, position, len(value))
                 groups[number].append(MemberId(identifier))
         elif number <= 5:
-            raise FormatError(f"field {number} of a raft configuration has wire type {wire_type}", offset=0)
+            raise FormatError(
+                f"field {number} of a Raft configuration has an unexpected wire type ({wire_type})", offset=0
+            )
     return ConfState(tuple(groups[1]), tuple(groups[2]), tuple(groups[3]), tuple(groups[4]), auto_leave)
 
 

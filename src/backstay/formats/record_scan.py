@@ -196,7 +196,7 @@ class KeyspaceSurvey:
         if not item.key:
             self._report(RECORD_INCONSISTENT, f"revision {main}", "the record is missing its key")
         if mvcc.encode_key_value(item) != data[value_start:value_end]:
-            self._report(RECORD_UNUSUAL, f"revision {main}", "the record is not encoded the way etcd would encode it")
+            self._report(RECORD_UNUSUAL, f"revision {main}", "the record does not use the standard etcd encoding")
         before = self._newest.get(item.key)
         if tombstone:
             self.totals.tombstone_count += 1

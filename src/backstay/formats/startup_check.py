@@ -32,8 +32,8 @@ def check_start(
     if consistent_index and newest > consistent_index and newest not in received:
         yield DATABASE_BEHIND_SNAPSHOT.at(
             "member/snap/db",
-            f"the database ends at WAL entry {consistent_index}, which is behind the latest raft snapshot at entry "
-            f"{newest}, and the snapshot's database file {received_database_name(newest)} is missing",
+            f"the database (at WAL entry {consistent_index}) is behind the latest Raft snapshot (at entry {newest}), "
+            f"and the snapshot's database file {received_database_name(newest)} is missing",
         )
     last = max([log.last_index, *(snapshot.index for snapshot in log.snapshots)])
     if consistent_index > last and not any(finding.severity is Severity.ERROR for finding in log.findings):

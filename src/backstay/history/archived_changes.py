@@ -76,8 +76,8 @@ class ArchiveComparison:
             return ""
         if keys.mod_revisions[at] < record.main:
             return (
-                f"a key in etcd was last modified at revision {keys.mod_revisions[at]}, "
-                f"but the archive contains a change of that key at revision {record.main}"
+                f"a key in etcd was last modified at revision {keys.mod_revisions[at]}, but the archive shows that it "
+                f"changed at revision {record.main}"
             )
         if keys.mod_revisions[at] == record.main or keys.create_revisions[at] > record.main:
             return ""
@@ -87,7 +87,11 @@ class ArchiveComparison:
             item = decode_key_value(record.value)
             is_same_key = item.create_revision == keys.create_revisions[at]
             is_possible = item.version < keys.versions[at] if is_same_key else keys.create_revisions[at] == record.main
-        return "" if is_possible else f"a key in etcd does not reflect its archived change at revision {record.main}"
+        return (
+            ""
+            if is_possible
+            else f"a key in etcd does not match the change that was archived for it at revision {record.main}"
+        )
 
     @cached_property
     def _by_age(self) -> list[int]:

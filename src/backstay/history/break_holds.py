@@ -19,8 +19,8 @@ lazy from backstay.history.ledger import Compared, KnownBreaks, Ledger
 lazy from backstay.history.releases import apply_recoveries
 
 _AFTER_UNHELD_BREAK = (
-    "to recover the data, run `sudo backstay recover` on an etcd host. If the change was intentional, take a backup, "
-    "which puts the previous backup on hold, and then remove that hold"
+    "to recover the data, run `sudo backstay recover` on an etcd host. If the change was intentional, take a new "
+    "backup and then remove the hold that is placed on the previous backup"
 )
 
 

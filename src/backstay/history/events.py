@@ -115,7 +115,7 @@ class Event:
         if self.last_saved - self.backup.since > _SAME_RUN:
             newest = (one for one, kept in self.kept.items() if self.last_saved - self._saved_in(kept) <= _SAME_RUN)
             places = _listed(list(dict.fromkeys(finding.subject for finding in newest)))
-            return f"The last restore point before the loss, from {saved}, is stored in {places}."
+            return f"The last restore point before the data loss is from {saved} and is stored in {places}."
         held = f"The backup from {saved} contains the data and is on hold in {_listed(self.places)}."
         if (last := self.backup.last_state) is None:
             return held

@@ -50,8 +50,8 @@ def _uncompared_finding(place: str, kept: KeptBackup, release: str) -> Finding:
         f"etcd may have lost data since {kept.name} was taken at {kept.since:%Y-%m-%d %H:%M} UTC. This could not be "
         "confirmed because that backup has not been compared with a later one",
         remedy=advice(
-            "compare it with etcd by running `sudo backstay recover --plan --identity FILE` on an etcd host; if no "
-            "data is missing, {}",
+            "compare the backup with etcd by running `sudo backstay recover --plan --identity FILE` on an etcd host; "
+            "if no data is missing, {}",
             release,
         ),
     )
@@ -63,8 +63,8 @@ def forgetful_findings(place: str, backups: Sequence[StoredBackup]) -> tuple[Fin
     if (count := forgotten_in_a_row(backups)) <= _MOST_FIRST_BACKUPS:
         return ()
     evidence = (
-        f"data loss may go undetected because, in its last {count} runs, this host had no record of an earlier backup "
-        "to compare with"
+        f"data loss may go undetected: in the last {count} runs, this host had no record of a previous backup to "
+        "compare against"
     )
     remedy = (
         "preserve the state directory between runs by putting it on a persistent volume and setting "

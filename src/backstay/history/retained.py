@@ -91,7 +91,7 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
         host = _host_of(repository, point)
         has_begun_anew = any(_takes_over(repository, first, point) for first in first_backups)
         if point.id in waiting and point.id not in held and (point.cluster in passed or has_begun_anew):
-            why = f"its host, {host}, has not taken a backup since then or has lost its state directory"
+            why = f"the host that took it, {host}, has not taken a backup since or has lost its state directory"
             if point.comparison is None:
                 why = "it was imported or taken by an earlier version of backstay"
             found[point.id] = (

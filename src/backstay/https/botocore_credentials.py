@@ -10,9 +10,9 @@ import botocore.exceptions
 import botocore.session
 
 _NEEDS_AWS = (
-    "backstay cannot read this type of credentials (for example, credentials created by `aws login`) directly. To "
-    "read them through the AWS CLI, use a separate profile that sets `credential_process = aws configure "
-    "export-credentials --profile NAME`"
+    "backstay cannot directly read credentials of this type, such as those created by `aws login`. To read them "
+    "through the AWS CLI, use a separate profile that sets `credential_process = aws configure export-credentials "
+    "--profile NAME`"
 )
 _OF_ADDRESSES = ("endpoint_url", "use_fips_endpoint", "use_dualstack_endpoint", "ignore_configured_endpoint_urls")
 

@@ -4,8 +4,8 @@ import ssl
 from enum import Enum, auto
 
 PEM_RULE = (
-    "a PEM file must be complete, use ASCII or UTF-8 with LF or CRLF line endings, "
-    "and not contain indentation or blank lines"
+    "a PEM file must be complete and encoded as ASCII or UTF-8 with LF or CRLF line endings; indentation and blank "
+    "lines are not allowed"
 )
 """The explanation for a file that OpenSSL rejects. OpenSSL's own messages, such as "PEM lib", do not give the cause."""
 

@@ -27,12 +27,12 @@ _CONSEQUENCES = {
     "foregroundDeletion": "Kubernetes deletes the objects that it owns",
     "orphan": "the objects that it owns are orphaned",
     "customresourcecleanup.apiextensions.k8s.io": "Kubernetes deletes every object of this type",
-    "kubernetes.io/pvc-protection": "it will be deleted once no pod uses it, along with its data if the reclaim policy is Delete",
-    "kubernetes.io/pv-protection": "it will be deleted with its PVC, along with its data if the reclaim policy is Delete",
+    "kubernetes.io/pvc-protection": "the PVC will be deleted once no pod uses it; reclaim policy Delete also deletes the data",
+    "kubernetes.io/pv-protection": "the volume will be deleted with its PVC; reclaim policy Delete also deletes the data",
     "external-provisioner.volume.kubernetes.io/finalizer": "if the reclaim policy is Delete, the storage driver deletes the data",
     "service.kubernetes.io/load-balancer-cleanup": "the cloud provider deletes the load balancer and releases its address",
-    "batch.kubernetes.io/job-tracking": "it is deleted once its Job has recorded its status",
-    "external-attacher": "it is deleted once the storage driver has detached the disk from its node",
+    "batch.kubernetes.io/job-tracking": "the pod is deleted once the Job has recorded the pod's status",
+    "external-attacher": "the object is deleted once the storage driver has detached the disk from the node",
     "resources-finalizer.argocd.argoproj.io": "if Argo CD is running, it deletes everything that the application deployed",
 }
 _UNKNOWN = (

@@ -117,7 +117,7 @@ class StructureCheck:
             self._report(
                 PAGE_LOST,
                 "free list",
-                f"free pages missing from the freelist: {len(lost)}, starting with page {lost[0]}",
+                f"unused pages are missing from the freelist ({len(lost)} in total), starting with page {lost[0]}",
                 None,
             )
         if self._more:
@@ -277,14 +277,16 @@ class StructureCheck:
             self._report(
                 KEY_ORDER,
                 _subject(path),
-                f"page {page.number} begins with {_short(keys[0])}, but its parent expects at least {_short(lower)}",
+                f"the first key in page {page.number} is {_short(keys[0])}, but the parent page expects "
+                f"{_short(lower)} or higher",
                 page.offset,
             )
         if upper is not None and previous >= upper:
             self._report(
                 KEY_ORDER,
                 _subject(path),
-                f"page {page.number} ends with {_short(previous)}, but the next page begins at {_short(upper)}",
+                f"the keys are out of order: page {page.number} ends with {_short(previous)}, but the next page "
+                f"begins at {_short(upper)}",
                 page.offset,
             )
 
@@ -354,5 +356,5 @@ def _freelist_numbers(page: Page) -> list[int]:
         # If the number does not fit into the header, the first word holds it (etcd-files section 1.4).
         count, start = int.from_bytes(body[:8], "little"), 8
     if start + count * 8 > len(body):
-        raise page.fail(f"a freelist of {count} pages does not fit in its page")
+        raise page.fail(f"the freelist has too many entries ({count}) to fit in its page")
     return [number for (number,) in layout.CHECKSUM.iter_unpack(body[start : start + count * 8])]

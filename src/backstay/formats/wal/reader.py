@@ -114,7 +114,7 @@ def read_log(segments: Iterable[Segment], *, from_index: int = 0) -> Log:
             if position and name.sequence != chosen[position - 1][0].sequence + 1:
                 before = chosen[position - 1][0]
                 reading.report_missing(
-                    segment.name, f"the preceding .wal file is missing; the last existing one is {before}"
+                    segment.name, f"the preceding .wal file is missing; the last file before the gap is {before}"
                 )
                 raise _Stop
             reading.read_segment(segment, is_last=position == len(chosen) - 1)
@@ -177,7 +177,7 @@ class _Reading:
                     raise wrong_content(error) from None
                 offset, self._checksum = end, record.checksum
             if is_last and used_size(data, offset) > offset:
-                raise UnusableRecord("a length field is zero but is followed by data", torn=True)
+                raise UnusableRecord("a record's length field is zero, but more data follows it", torn=True)
         except UnusableRecord as unusable:
             self.log.end = LogEnd(segment.name, offset, self._checksum)
             if is_last and unusable.torn:
@@ -314,7 +314,7 @@ def _next_frame(data: Buffer, offset: int) -> tuple[int, bytes] | None:
     padded = data[start : start + length + pad]
     if len(padded) % layout.FRAME_ALIGNMENT:
         torn = layout.misses_a_sector(padded, start)
-        raise UnusableRecord(f"a record of {length} bytes has {pad} bytes of padding", torn=torn)
+        raise UnusableRecord(f"a record of {length} bytes has invalid padding ({pad} bytes)", torn=torn)
     return length, padded
 
 

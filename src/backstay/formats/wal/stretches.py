@@ -159,7 +159,7 @@ class Stretches:
                 if found is None:
                     if used_size(data, offset) == offset:
                         return
-                    raise UnusableRecord("a length field is zero but is followed by data", torn=True)
+                    raise UnusableRecord("a record's length field is zero, but more data follows it", torn=True)
                 try:
                     self._take(found[0], number, offset, found[1])
                 except FormatError as error:

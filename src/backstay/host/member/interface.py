@@ -237,7 +237,7 @@ class HostMember(ABC):
 
     def _why_not_stopped(self) -> Obstacle:
         return Obstacle(
-            why="it was stopped, but one of its processes is still running", remedy="kill the process manually"
+            why="the service was stopped, but one of its processes is still running", remedy="kill the process manually"
         )
 
 

@@ -153,7 +153,7 @@ def runtime_obstacles(state: ImageState) -> Iterator[Obstacle]:
     if state.answers is False:
         yield Obstacle(
             why=f"the container runtime at {state.endpoint} is not working: {state.why}",
-            remedy="start the container runtime; if it fails, check its journal for the reason",
+            remedy="start the container runtime; if startup fails, check the runtime's journal for the reason",
         )
     if state.disk is not None and (state.disk.is_read_only or state.disk.available < LEAST_ROOM_BYTES):
         condition = "is read-only" if state.disk.is_read_only else f"has only {size_text(state.disk.available)} free"

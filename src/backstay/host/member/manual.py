@@ -27,7 +27,7 @@ class ManualMember(UnmanagedMember):
             raise errors.DirectoryInUse(
                 "etcd is still running, so its data was not replaced",
                 where=self.data_directories[-1],
-                why="it was started manually, and backstay does not stop processes that it cannot restart",
+                why="etcd was started manually, and backstay only stops processes that it can restart",
                 next_step=stop_advice(pids, has_lost_files=self.removed_file() is not None),
             )
 

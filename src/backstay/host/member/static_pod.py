@@ -176,7 +176,8 @@ class StaticPodMember(HostMember):
 
     def _why_not_stopped(self) -> Obstacle:
         return Obstacle(
-            why="its manifest was moved away, but the kubelet has not stopped its container",
+            why="the static pod manifest was moved out of the manifest directory, but the kubelet has not stopped "
+            "the container",
             remedy="start the kubelet if it is not running (`systemctl status kubelet`), or kill the process manually",
         )
 

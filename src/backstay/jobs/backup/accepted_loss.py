@@ -50,7 +50,9 @@ def choose_event(statuses: Sequence[ClusterStatus], at: datetime | None) -> tupl
         if meant
         else "no unacknowledged data loss event matches the specified options",
         why="\n".join(choices),
-        next_step=advice("select one of these events by adding its options; {}", by_id) if choices else by_id,
+        next_step=advice("rerun the command with the options shown for one of these events; {}", by_id)
+        if choices
+        else by_id,
     )
 
 

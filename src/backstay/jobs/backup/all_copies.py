@@ -202,7 +202,7 @@ class AllCopies:
         if not self.repository_names:
             raise errors.Usage(
                 f"this command requires a repository, but `{self.names[0]}` stores backups as plain files",
-                next_step="to change who can decrypt new plain files, edit `recipients` in backstay.toml",
+                next_step="to change who can decrypt future backups in this destination, edit `recipients` in backstay.toml",
             )
         return self.run(lambda place: work(cast(RepositoryPlace, place)), self.repository_names)
 

@@ -100,7 +100,7 @@ class ManualBackup:
             raise errors.Usage(
                 "--companion-recipient requires --with-companions",
                 where="--companion-recipient",
-                next_step="add --with-companions with the files to encrypt, or omit --companion-recipient",
+                next_step="use --with-companions to specify the files to encrypt, or omit --companion-recipient",
             )
         companion_recipients(recipients)  # refuses a bad one
         if request.companions:

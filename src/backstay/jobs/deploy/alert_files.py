@@ -77,7 +77,7 @@ def require_resolved(settings: Sequence[str]) -> None:
     for problem in resolve_receivers(settings).unresolved:
         if not problem.is_denied:
             raise errors.ConfigurationInvalid(
-                "alerts would not be delivered because `alert` refers to an unusable file",
+                "alerts would not be delivered because the `alert` setting refers to a file that cannot be used",
                 where=str(problem.file),
                 why=problem.why,
                 next_step=advice(ALERT_UNRESOLVED.remedy),
@@ -101,6 +101,6 @@ def protect_receivers(file: Path, state: Path, reporter: Reporter) -> None:
         plan.save(state, reporter)
         rewrite(LocalDisk(), file.resolve(), with_receivers(text, plan.settings).encode())
     reporter.note(
-        f"removed the secret alert receivers from {file}. If the file was readable by other users or was ever "
-        "committed to git, rotate those webhook URLs"
+        f"removed alert receivers that contain secrets from {file}. If the file was readable by other users or was "
+        "ever committed to git, rotate those webhook URLs"
     )

@@ -44,7 +44,7 @@ class FleetKeys:
                 return kit
         raise errors.SigningKeyInvalid(
             f"adding a host requires the recovery kit for repository {name}",
-            next_step="specify the kit with --root-key FILE; it does not leave this machine",
+            next_step="specify the recovery kit with --root-key FILE; the kit is not sent to other hosts",
         )
 
     def kit_to_create(self, name: str, location: str, config: str) -> RecoveryKit:
@@ -56,8 +56,8 @@ class FleetKeys:
             f"repository {name} does not exist, and creating it requires a recovery kit",
             where=location,
             next_step=advice(
-                "if it is on a network share, check that the share is mounted. To create it with an existing kit, "
-                "add --root-key FILE. If you do not have a kit yet, run `{}` first",
+                "if the repository is on a network share, check that the share is mounted. To create the repository "
+                "with an existing recovery kit, add --root-key FILE. If you do not have a kit yet, run `{}` first",
                 suggest(OWN, first, name, config),
             ),
         )
@@ -78,9 +78,9 @@ class FleetKeys:
             readers = common_recipients(models or self._served_models(kit, places))
         if not readers:
             raise errors.RecipientsTooFew(
-                "cannot create a repository because no key for everyday use was found; one is required in addition "
-                "to the recovery kit",
-                why="the existing repositories that use this recovery kit and could be read do not share an everyday key",
+                "cannot create a repository without an operator key for everyday use, in addition to the recovery kit",
+                why="backstay checked the reachable repositories that use this recovery kit, but did not find an "
+                "operator key that they all share",
                 next_step="add --recipient operator=age1..., using the public key from the second line of operator.key",
             )
         recipients = recipients_with_kit(readers, kit)

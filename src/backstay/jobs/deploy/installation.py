@@ -298,8 +298,8 @@ class Installation:
             raise errors.HostsDiffer(
                 f"backstay.toml refers to {missing[0]}, which does not exist on this host",
                 why="no other certificate for this etcd was found on the host",
-                next_step=f"create a separate {SYSTEM_CONFIGURATION} on this host with its endpoint and certificates, "
-                "then run the command again",
+                next_step=f"create a separate {SYSTEM_CONFIGURATION} on this host that specifies the local etcd "
+                "endpoint and certificates, then run the command again",
             )
         return None if missing else text
 

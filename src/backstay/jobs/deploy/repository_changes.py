@@ -68,8 +68,8 @@ def require_current_location(name: str, facts: RepositoryFacts) -> None:
         where=facts.location,
         why=facts.forwarding,
         next_step=advice(
-            "update backstay.toml to the current location, for example with `git pull`. To move the backups back after that, "
-            "run `{}`",
+            "update backstay.toml to use the repository's current location, for example with `git pull`. If you then "
+            "want to move the backups back, run `{}`",
             suggest(OWN, "backstay copy {} {} --switch", name, facts.location),
         ),
     )
@@ -91,20 +91,20 @@ def _lost(name: str, host: str, facts: RepositoryFacts) -> errors.BackstayError:
             where=facts.location,
             why=f"{host} uses `{facts.remembered_at}`, and a new repository would not contain the existing backups",
             next_step=advice(
-                "restore the old location in backstay.toml and move the backups with `{}`. To start without them, "
-                "give the repository a new name",
+                "restore the old location in backstay.toml and move the backups with `{}`. To start with an empty "
+                "repository instead, give it a new name",
                 suggest(OWN, "backstay copy {} {} --switch", name, facts.location),
             ),
         )
     usual = advice(
-        "if the repository is on a network share, mount it. If it has been destroyed, create an empty one with `{}`, "
-        "where KIT is the recovery kit",
+        "if the repository is on a network share, mount the share. If the repository has been destroyed, create an "
+        "empty one with `{}`, where KIT is the recovery kit",
         suggest(OWN, "backstay init {} --root-key KIT --identity operator.key", name),
     )
     return errors.RepositoryMissing(
         f"repository {name} no longer exists at its configured location",
         where=facts.location,
-        why=f"{host} has used it before, so `deploy` will not replace it with an empty repository",
+        why=f"{host} has used this repository before, so `deploy` will not replace it with an empty one",
         next_step=advice("on {}, {}", host, facts.loss_advice or usual),
     )
 
@@ -122,7 +122,7 @@ def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *,
         raise errors.HostRefused(
             f"{host} has been revoked in repository {name}, and `deploy` does not readmit revoked hosts",
             next_step=advice(
-                "remove the host from your host list. If it can be trusted again, run `{}` on it and paste the recovery kit",
+                "remove the host from your host list. If you trust the host again, run `{}` on it and paste the recovery kit",
                 command,
             ),
         )

@@ -77,8 +77,8 @@ from backstay.verdict.state import HERE
 
 GatherHost = Callable[[FilesOfNewHost | None], HostFacts]
 _INCOMPLETE = (
-    "this backup is missing a control-plane file; backstay will take any missing manifest or key from the host's "
-    "last complete backup, if there is one"
+    "a control-plane file is missing from this backup; backstay will restore any missing manifest or key from the "
+    "host's last complete backup, if one exists"
 )
 
 

@@ -71,7 +71,9 @@ def outcome_of(report: object) -> Outcome | None:
 def pki_reminders(pki: PkiAction, selection: Command | None = None) -> list[str]:
     """What is left to do about the keys. `selection` has the options that name the hosts."""
     if pki is PkiAction.RESTORE:
-        return ["if you copied the new installation's admin.conf to ~/.kube/config, copy it again"]
+        return [
+            "if ~/.kube/config is a copy of admin.conf from the new installation, replace it with the restored admin.conf"
+        ]
     if pki is not PkiAction.KEEP:
         return []
     if selection is None:

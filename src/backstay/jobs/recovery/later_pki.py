@@ -95,8 +95,8 @@ def plan_on_this_host(here: RecoveryHost, pki: SavedPki) -> tuple[PkiPlan, PkiJo
     facts = here.facts()
     if len(members := stored(facts.data_directory).members) > 1:
         raise errors.MembersUnaccounted(
-            "the keys must be changed on all hosts at once; otherwise, a client that one API server accepts could be "
-            "rejected by another",
+            "the keys must be changed on all hosts at once; otherwise, a client could be accepted by one API server "
+            "and rejected by another",
             next_step=advice(
                 "run `backstay recover --hosts {} --pki restore`", ",".join(sorted(map(name_of, members)))
             ),

@@ -194,7 +194,9 @@ class RecoverySources(Closing):
         newest = max((backups[-1] for backups in self.own_backups), key=lambda backup: backup.time, default=None)
         if newest is None or any(candidate.remembered is newest for candidate in candidates):
             return []
-        problem = errors.SourceNotFound(f"this host saved the backup to {newest.location}, but it is no longer there")
+        problem = errors.SourceNotFound(
+            f"this host saved the backup to {newest.location}, but the backup is no longer there"
+        )
         stand_in = unreachable(newest.name, problem)
         return [replace(stand_in, id=newest.id, options=SourceOptions("FILE"), remembered=newest, time=newest.time)]
 
@@ -223,8 +225,8 @@ class RecoverySources(Closing):
             if any(folder.iterdir()) and folder in folders:
                 return []
         problem = errors.SourceNotFound(
-            "this host saved a backup there; to use it, specify its repository with --from, or the path to "
-            "backstay.toml with --config"
+            "this host previously saved a backup to this location. To use that backup, specify the repository with "
+            "--from or the path to backstay.toml with --config"
         )
         # With a configuration, this is a repository that somebody has removed from it.
         return [] if is_configured else self._unreachable(location, location, problem)
@@ -292,7 +294,7 @@ class RecoverySources(Closing):
             for name, answer in answers.items():
                 if isinstance(answer, BackstayError) and not isinstance(answer, errors.PointNotFound):
                     self._reporter.warn(
-                        f"{name} may contain a later restore point for --at but cannot be read: {answer}"
+                        f"cannot read {name}, which may contain a more recent restore point that matches --at: {answer}"
                     )
             # Each state is the last one of its repository before that time. Of equal ones, the first repository wins.
             return Found([max(states, key=lambda state: (state.time or _NEVER, state.revision or 0))], is_exact=True)
@@ -492,6 +494,6 @@ def _refuse_other_root(repository: Repository, access: Access) -> None:
         )
     if roots and not any(map(repository.is_signed_by, roots)):
         repository.warn(
-            f"this recovery kit cannot authenticate {repository.store.location} because the repository was set up "
-            "without it; use the kit that was created for that repository"
+            f"this recovery kit cannot authenticate {repository.store.location} because that repository was not set "
+            "up with this kit; use the kit that was created for the repository"
         )

@@ -54,8 +54,7 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
         raise errors.Usage(
             "this repository is a copy and inherits its format from the original",
             where=repository.store.location,
-            why="upgrading it separately could make it diverge from the original, so that the original could no "
-            "longer be copied to it",
+            why="upgrading the copy separately could make it diverge from the original and prevent further copying",
             next_step="upgrade the original, then copy it again",
         )
     return plan

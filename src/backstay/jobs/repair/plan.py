@@ -98,8 +98,8 @@ def _open_with_replacements(
                 raise errors.CopyDiverged(
                     "this location does not contain a copy of the corrupt repository",
                     where=copy.location,
-                    next_step="use --copy only for an exact copy; the other repositories in backstay.toml are used "
-                    "automatically",
+                    next_step="use --copy only for an exact copy of this repository; the other repositories in "
+                    "backstay.toml are used automatically",
                 )
         state = state_at(access, own_id, view.location)
         on_host = state.root_documents()
@@ -111,9 +111,9 @@ def _open_with_replacements(
         repository = open_repository(view, identities, services=services)
     except (errors.ObjectMissing, *BROKEN) as problem:
         problem.next_step = (
-            "run the command on a backup host, or specify a copy of the repository with --copy LOCATION. If the file "
-            "is not available from either, restore the data that you need by passing the recovery kit to --identity, "
-            "then create a new repository"
+            "run the command on a backup host, or specify a copy of the repository with --copy LOCATION. If neither "
+            "has the file, restore the data that you need by passing the recovery kit to --identity. Then create a "
+            "new repository"
         )
         raise
     return open_repository(view, (*identities, *asked_identities(access, repository)), services=services)

@@ -228,7 +228,7 @@ def _unrepairable(planned: PlannedRepair) -> list[str]:
         raise errors.Usage(
             "this repository copy is corrupt and can be repaired only from its original",
             where=planned.repository.store.location,
-            next_step="specify the original with --copy LOCATION; if the original is also corrupt, repair it and "
-            "copy it again",
+            next_step="specify the original repository with --copy LOCATION; if the original is also corrupt, repair "
+            "it and then make a new copy",
         )
     return left

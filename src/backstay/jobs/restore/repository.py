@@ -157,12 +157,12 @@ def without_skip_hash_check(source: Path) -> Iterator[None]:
         yield
     except errors.TrailerMismatch as problem:
         problem.next_step = advice(
-            "use a different copy of the snapshot file; `{}` would restore this one, including the corrupt data",
+            "use a different copy of the snapshot file; `{}` would restore this file even though it contains corrupt data",
             unchecked,
         )
         raise
     except errors.TrailerMissing as problem:
-        problem.what = "the file does not end with a snapshot's SHA-256 checksum"
+        problem.what = "the file does not end with the SHA-256 checksum that etcd appends to snapshots"
         if (directory := data_directory_of(source)) is not None:
             whole = suggest(OWN, "backstay snapshot restore {} --data-dir NEW", directory)
             problem.next_step = advice(
@@ -170,8 +170,8 @@ def without_skip_hash_check(source: Path) -> Iterator[None]:
             )
         elif not problem.why:
             problem.next_step = advice(
-                "specify another snapshot, or, if this file is a complete copy of a stopped member's "
-                "`member/snap/db`, run `{}`",
+                "specify another snapshot. Alternatively, if this file is a complete copy of `member/snap/db` from a "
+                "stopped member, run `{}`",
                 unchecked,
             )
         raise

@@ -163,7 +163,7 @@ def _original(place: RepositoryPlace, copies: AllCopies) -> Repository:
         raise errors.Usage(
             "this repository is a copy and inherits its keys from the original",
             where=place.repository.store.location,
-            next_step="replace the keys in the original, then copy it again",
+            next_step="replace the keys in the original repository, then copy the repository again",
         )
     return place.repository
 

@@ -234,7 +234,7 @@ def _lacking(copies: Sequence[ConfiguredCopy]) -> list[Finding]:
     """The companions that the next backup would lack, and the keys that the archive lacks."""
     archived = (copy.settings for copy in copies if isinstance(copy, RepositoryCopy) and copy.settings.has_archive)
     changed = {path for settings in archived for path in changed_keys(settings, (ENCRYPTION,))}
-    evidence = "it has changed and has not been backed up yet"
+    evidence = "the file has changed, and the new version has not been backed up yet"
     return [*lacking_files(copies[0].settings), *(KEYS_CHANGED.at(path, evidence) for path in sorted(changed))]
 
 
@@ -315,7 +315,7 @@ def lockout_findings(cluster: Cluster, access: Access, now: datetime) -> list[Fi
     with suppress(OSError, errors.BackstayError):  # only root can read the journals
         if awaited_pki(LocalHost(access.root), LocalDisk(), now) is not None:
             finding = PKI_NOT_RESTORED.at(
-                "this host", "it does not have the backed-up CA and service account signing key"
+                "this host", "it is not using the CA and service account signing key from the backup"
             )
             is_accepted = finding.code in cluster.accept_warnings
             return [replace(finding, severity=Severity.NOTE) if is_accepted else finding]

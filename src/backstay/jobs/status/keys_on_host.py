@@ -24,7 +24,9 @@ _AFTER_DELETION = (
     "this host. If you do not have a copy, the existing backups cannot be decrypted without this host, so run "
     f"`backstay config init` with new locations. To acknowledge the risk instead, {ACKNOWLEDGE}"
 )
-_AFTER_TEST = "delete each of these files after you have tested your off-host copy, because an attacker on this host could use them"
+_AFTER_TEST = (
+    "test your off-host copy of each key, then delete these key files so that an attacker on this host cannot use them"
+)
 
 
 def keys_on_host(

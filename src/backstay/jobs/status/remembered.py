@@ -32,14 +32,19 @@ def _troubles(last: LastBackup, access: Access, host: Host) -> Iterator[Finding]
     if not folder.is_absolute():  # the options and the credentials of a remote storage are not remembered
         check = advice("check it with `backstay status REPO`, or add it to backstay.toml")
         finding = COPY_UNREACHABLE.at(
-            last.location, "it was not checked because it is not configured in any backstay.toml", remedy=check
+            last.location,
+            "this location was not checked because it is not configured in any backstay.toml",
+            remedy=check,
         )
         yield replace(finding, severity=Severity.NOTE)
         return
     statuses = outcome(lambda: _read(folder, last.cluster, access, host))
     if isinstance(statuses, errors.BackstayError):
         statuses = [judge(last.cluster, None, [unconfigured_copy(str(folder), statuses)], SystemClock().now())]
-    forget = f"mount it; if you no longer use it, delete the directory {last.path.parent if last.path else ''}"
+    forget = (
+        "mount the backup location; if you no longer use that location, delete the directory "
+        f"{last.path.parent if last.path else ''}"
+    )
     for finding in (finding for status in statuses for finding in status.troubles):
         yield replace(finding, remedy=forget) if finding.code == COPY_UNREACHABLE.code else finding
 

@@ -76,7 +76,7 @@ def plan_move(named: Named | None, target: str) -> Move:
     for entry in named.configuration.repositories.values():
         if not move.is_done and _is_inside(location, entry.location):
             raise errors.Usage(
-                f"{move.name} cannot be moved to `{location}` because it is inside the location of {entry.name}",
+                f"{move.name} cannot be moved to `{location}` because that path is inside the location of {entry.name}",
                 where=str(file),
                 why=f"deleting or losing `{entry.location}` would also destroy the moved backups",
                 next_step=f"choose an empty location outside `{entry.location}`",

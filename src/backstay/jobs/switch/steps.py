@@ -173,7 +173,7 @@ class Switch:
     def _leave_note(self) -> str:
         key = self._signing_key()
         if key is None:
-            return "this host does not have a key to sign it"
+            return "this host does not have a signing key"
         try:
             put_forwarding(self._source, self._full_location, key, SystemClock().now())
         except errors.BackstayError as problem:

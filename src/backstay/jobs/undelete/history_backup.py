@@ -62,7 +62,10 @@ def ends_with_extra_backup(source: str, sources: Sources) -> bool:
 def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings, is_same: IsSameEtcd) -> str:
     """Nobody has asked for this backup, and it becomes `latest`. So it must be of the same etcd, and as complete."""
     if newest.of_kind(ObjectClass.COMPANIONS) and not settings.companions:
-        return "the last backup includes control-plane files, but no backstay.toml sets `companions` for this etcd"
+        return (
+            "the last backup includes control-plane files, but `companions` is not configured for this etcd in any "
+            "backstay.toml"
+        )
     try:
         with open_state(repository, State(newest)) as backup:
             return "" if is_same(backup) else "the last backup belongs to a different etcd cluster"

@@ -124,9 +124,7 @@ class KeyChoice:
         except errors.BackstayError as problem:
             if isinstance(problem, errors.Usage) or not (is_in_etcd and search.below_prefixes):
                 raise
-            reporter.warn(
-                f"only etcd's revision history was searched because {self._source} cannot be read: {problem.what}"
-            )
+            reporter.warn(f"cannot read {self._source}, so only the etcd revision history was searched: {problem.what}")
             self._sources.on_omission()
             return search
         self._saved = SavedStretches(chosen, self._store_keys)
@@ -183,8 +181,8 @@ class KeyChoice:
             question = f"the missing keys were deleted in {len(candidates)} separate incidents"
         elif candidates and _has_restored_keys(search, groups[: groups.index(open_groups[0])]):
             question = (
-                "the missing keys were removed by an earlier deletion; the keys from the most recent deletion "
-                "already exist again"
+                "the keys from the most recent deletion already exist again; the keys that are still missing were "
+                "deleted earlier"
             )
         if not candidates:
             return self._before(search, groups[0]) if groups else None
@@ -292,9 +290,9 @@ class KeyChoice:
             first = min(unconfirmed, key=lambda one: (-one.history, one.until))
             option = search.found_in[first.item.key].option(first.until)
             raise errors.SourceUnclear(
-                "no changes were made because backups that may contain newer values of these keys cannot be read",
+                "no changes were made because some backups cannot be read and may contain newer values for these keys",
                 why="\n".join(reasons),
-                next_step=f"rerun the command once they can be read, or add `{option}` to accept the older values",
+                next_step=f"rerun the command once those backups can be read, or add `{option}` to accept the older values",
             )
 
     def _report_unread(self) -> None:

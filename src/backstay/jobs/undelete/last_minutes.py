@@ -110,8 +110,8 @@ class LastMinutes:
             save = suggest(OWN, "backstay backup {}{}{}", self._source, cluster, caller.connection_options)
         caller.reporter.warn(
             advice(
-                "run `{}` now, because the data from just before the incident exists only in etcd's revision history "
-                "and will be compacted within minutes",
+                "run `{}` now. The data from just before the incident exists only in the etcd revision history, "
+                "which will be compacted within minutes",
                 save,
             )
         )

@@ -44,8 +44,8 @@ class RestoreRequest:
                 raise errors.Usage(
                     f"{word!r} is not in TYPE/NAME format",
                     where="--replace",
-                    next_step="specify each object that backstay is allowed to delete; to see the full command, run "
-                    "with --dry-run and without --replace",
+                    next_step="specify each object that backstay is allowed to delete; to see the full command, "
+                    "rerun with --dry-run instead of --replace",
                 )
         is_copy = self.to_namespace is not None
         if self.prune and (self.into_other_cluster or is_copy or self.missing_in is not None):
@@ -61,7 +61,7 @@ class RestoreRequest:
         if self.missing_in is not None:
             raise errors.Usage("--to-namespace cannot be combined with --missing-in")
         if not self.namespace or self.namespace == name:
-            raise errors.Usage("--to-namespace requires -n with a different namespace to copy from")
+            raise errors.Usage("--to-namespace requires a different source namespace, specified with -n")
         if not _NAMESPACE.fullmatch(name):
             raise errors.Usage(
                 f"{name!r} is not a valid namespace name",

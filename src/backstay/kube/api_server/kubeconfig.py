@@ -182,7 +182,7 @@ def _access(
     server = _name(cluster.get("server") or "")
     if not server.startswith(("https://", "http://")):
         raise ValueError(
-            f"the `server` URL of the context's cluster does not begin with https://: {server!r}"
+            f"the `server` URL for this context does not begin with https://: {server!r}"
             if server
             else "the context's cluster does not specify a `server`"
         )

@@ -123,7 +123,8 @@ class Relations:
             if namespace not in self._namespaces and self._namespaces:
                 yield NO_NAMESPACE.at(
                     namespace,
-                    f"this namespace does not exist, but etcd still contains objects in it: {tally.count} ({tally})",
+                    f"this namespace does not exist, but etcd still contains objects that belong to it ({tally.count} "
+                    f"in total): {tally}",
                 )
         for resource, tally in self._custom.by_subject.items():
             if resource not in self._defined:
@@ -138,7 +139,7 @@ class Relations:
             if self._claim_uids.get(claim) != uid:
                 yield NO_VOLUME.at(
                     f"persistentvolumes {volume}",
-                    f"bound to the PVC {claim}, which was deleted; if a PVC with this name exists, it is a different object",
+                    f"bound to the PVC {claim}, which was deleted; any PVC that now has this name is a different object",
                 )
         for resource, tally in self._ending.by_subject.items():
             yield ENDING.at(

@@ -88,10 +88,11 @@ def _entries(present: str) -> list[dict[str, Any]]:
 def _steps(resources: Sequence[str]) -> list[str]:
     flag = f"--encryption-provider-config={PLACE}"
     return [
-        f"Copy the file to {PLACE} on every control-plane node (owner root, mode 0600). Also keep a copy, but NOT "
-        "with the etcd backups: without this encryption key, no backup of this etcd can be read.",
-        "If you run several API servers, first roll out the new provider in second position so that all of them can "
-        "decrypt, and then roll out this file.",
+        f"Copy the file to {PLACE} on every control-plane node (owner root, mode 0600). Keep another copy in a safe "
+        "place, because backups of this etcd cannot be read without the encryption key. Do NOT store that copy with "
+        "the etcd backups.",
+        "If you run several API servers, first add the new provider as the second entry on every server so that they "
+        "can all decrypt the new data. Then roll out this file.",
         f"Set the kube-apiserver flag {flag} and mount the file (kubeadm: "
         "/etc/kubernetes/manifests/kube-apiserver.yaml), one node at a time. After each node, wait until `kubectl "
         "get --raw /readyz` succeeds.",

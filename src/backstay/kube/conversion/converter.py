@@ -40,8 +40,8 @@ class Converter:
         if not is_served(api_version, kind, self._release):
             return (
                 json,
-                f"Kubernetes {self._release} does not serve {kind} in {api_version}, and no other API version "
-                "supports all of its fields",
+                f"Kubernetes {self._release} does not serve {kind} in {api_version}, and the object cannot be "
+                "converted to another API version without losing fields",
             )
         self._defaults.fill(made)
         return made, ""

@@ -116,7 +116,7 @@ class _Reader:
         for wide in (f"*.{name.partition('.')[2]}", "*.*"):
             if wide in earlier:
                 self._refuse(
-                    f"`{name}` has no effect because `{wide}` is listed earlier and includes it",
+                    f"`{name}` has no effect because it is already matched by the earlier entry `{wide}`",
                     where,
                     f"list `{name}` before `{wide}`",
                 )
@@ -226,5 +226,5 @@ def _about_base64(secret: str) -> str:
     if set(secret) & set(" \t\u00a0"):
         return "remove the whitespace"
     if set(secret) & set("-_"):
-        return "encode it with `base64`; the current value uses the URL-safe alphabet"
+        return "encode the key with standard `base64`; the current value uses the URL-safe alphabet"
     return "copy the complete value, or generate a new one with `head -c 32 /dev/urandom | base64`"

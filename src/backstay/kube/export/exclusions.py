@@ -57,13 +57,14 @@ class Left(Enum):
     TOKEN = "it is a token that the API server recreates"
     DATA = "its volume is reprovisioned together with its PVC"
     REMOVED = (
-        "the target Kubernetes release no longer serves its type, and no other API version supports all of its fields"
+        "the target Kubernetes release no longer serves this type, and the object cannot be converted to another API "
+        "version without losing fields"
     )
     SECRET = "it is a Secret (use --show-secrets to export it)"
     EXCLUDED = "it is excluded by --exclude"
     SNAPSHOT = (
-        "the exported object would not be bound to the original storage snapshot (`backstay kube restore` can bind "
-        "it if that snapshot still exists)"
+        "the exported object would not be bound to the original storage snapshot (if that snapshot still exists, "
+        "`backstay kube restore` can restore the binding)"
     )
 
     def __str__(self) -> str:

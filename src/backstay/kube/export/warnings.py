@@ -20,13 +20,12 @@ class Remark(Enum):
     )
     NEW_VOLUME = (
         "these PVCs were exported without their volume binding, because the volume is not exported or has a "
-        "different storage class. They will get an empty volume unless a matching one is available in the target "
-        "cluster"
+        "different storage class. Each PVC will get a new, empty volume unless the target cluster has a matching one"
     )
     WAITS = "these PersistentVolumes still refer to a deleted PVC, so the new PVC will remain pending"
     EFFECTS = (
         "these webhooks were changed to `sideEffects: NoneOnDryRun` because API servers reject the original value; "
-        "check that they have no side effects during a dry run"
+        "check that the webhooks have no side effects during a dry run"
     )
 
     def __str__(self) -> str:

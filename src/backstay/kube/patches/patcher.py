@@ -55,8 +55,9 @@ class Patcher:
                 raise errors.PatchInvalid(
                     "a patch does not match any of the selected objects",
                     where=patch.place,
-                    next_step="correct its target or remove the patch. Specify the kind as it appears in the object, "
-                    "such as Deployment. Objects that are skipped or created by controllers are not patched",
+                    next_step="correct the patch's target or remove the patch. Specify the kind as it appears in the "
+                    "object, such as Deployment. Patches do not apply to skipped objects or to objects created by "
+                    "controllers",
                 )
 
     def warnings(self) -> Iterator[str]:

@@ -26,14 +26,14 @@ _ACCESS, _RULES, _SELF = REVIEWS = (
 """The only types that a client may create. Such an object is a question, and is never stored."""
 
 READ_ONLY = (
-    "this is a read-only backup, so it does not accept writes or the dry runs that `kubectl diff` sends. To restore "
-    "objects to a cluster, exit this shell and run `backstay kube restore`"
+    "this backup is read-only, so writes are rejected, including the dry-run requests from `kubectl diff`. To "
+    "restore objects to a cluster, exit this shell and run `backstay kube restore`"
 )
-NO_IMPERSONATION = "this is a backup and does not evaluate RBAC roles, so impersonation (--as) is not supported"
+NO_IMPERSONATION = "impersonation (--as) is not supported because RBAC roles are not evaluated when you browse a backup"
 NO_SCHEMAS = "schemas are not available from a backup because they are provided by the API server, not stored in etcd"
 SECRETS_HIDDEN = (
-    "Secret values are hidden, so Secrets can only be listed as a table. To read them, as helm does for its "
-    "releases, start `backstay kube shell` with --show-secrets"
+    "Secret values are hidden, so Secrets can only be listed as a table. To read the values (Helm needs them to read "
+    "its releases), start `backstay kube shell` with --show-secrets"
 )
 NOT_MISSING = "Secrets are hidden without --show-secrets, so they may appear to be missing"
 """`kubectl describe` passes over a refusal, and calls the Secret "not found". It does print a warning."""

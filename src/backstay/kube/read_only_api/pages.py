@@ -98,7 +98,9 @@ def _warnings(objects: list[KubernetesObject]) -> list[str]:
     faulty = [found for found in objects if found.json is None or found.problem is not None]
     named = [_warning(found) for found in faulty[:_MOST_NAMED]]
     if len(faulty) > _MOST_NAMED:
-        named.append(f"{len(faulty) - _MOST_NAMED} more objects cannot be fully read, up to {faulty[-1].identity}")
+        named.append(
+            f"{len(faulty) - _MOST_NAMED} more objects cannot be fully read; the last one is {faulty[-1].identity}"
+        )
     return named
 
 

@@ -110,7 +110,7 @@ class Additions:
         self._older = next(filter(self._is_older, plan.added), None)
         if self._older is not None:
             plan.warnings.append(
-                f"{self._older.reference} is older than the backup but is missing from it: either the backup is "
+                f"{self._older.reference} was created before the backup but is not in it: either the backup is "
                 "incomplete or etcd has since been restored"
             )
         if prunes and plan.added:
@@ -248,7 +248,7 @@ class Additions:
 
     def _why_kept(self, addition: Addition, plan: Plan) -> str:
         if "persistentvolumeclaims" in plan.unknown_dependents:
-            return "PVCs cannot be listed, so backstay cannot determine whether a PVC would be deleted with it"
+            return "backstay cannot list PVCs, so it cannot check whether deleting this object would also delete a PVC"
         at_risk = self._cascade.at_risk(addition)
         namespace = self._wanted.namespace
         for obj in at_risk if namespace is not None else ():

@@ -33,7 +33,8 @@ def settle_exclusions(plan: Plan, stays_missing: Callable[[Reference], bool]) ->
             wanted = (*needs(identity, stored), *uses(identity, stored), *(owner for _, owner in step.owners))
             users |= dict.fromkeys(filter(stays_missing, wanted), step)
     plan.warnings += [
-        f"{reference} is missing and excluded, but {step.reference} refers to it" for reference, step in users.items()
+        f"{step.reference} refers to {reference}, which is missing from the cluster and excluded from this restore"
+        for reference, step in users.items()
     ]
 
 
@@ -48,8 +49,8 @@ def settle_unreadable(plan: Plan, living: Living) -> None:
         children = (child for child in lost.values() if is_possible_custom_owner(step.reference, child.namespace))
         if child := next(children, None):
             step.problem = (
-                f"it may own {child}, which cannot be decoded; if the owner were restored alone, its operator would "
-                "generate a new object in its place"
+                f"this object may own {child}, which cannot be decoded; if the owner were restored alone, its "
+                "operator would replace the unreadable object with a new one"
             )
             step.cause = Cause.OTHER_STEP
 
@@ -81,8 +82,8 @@ def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
             step.cause = Cause.DELETION
         elif pod_of(step.identity, step.stored) and not step.lacks_only_links:
             step.problem = (
-                f"it may run the controller for the finalizer on {held[0].reference}, so it is not restored until "
-                "that object has been deleted"
+                f"this workload may run the controller that handles the finalizer on {held[0].reference}, so it will "
+                "not be restored until that object has been deleted"
             )
             step.cause = Cause.OTHER_STEP
     hold_back_blocked(plan)

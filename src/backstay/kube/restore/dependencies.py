@@ -34,8 +34,8 @@ _DEFAULT_CLASS = "kubernetes.io/is-default-class"
 """How the annotation of a default StorageClass, IngressClass or VolumeSnapshotClass ends."""
 _AGGREGATION = "aggregate-to-"
 _NOWHERE = "it does not exist in the cluster or in the backup"
-_NOT_DEFAULT = "it is restored only as a dependency, so it is not made the cluster-wide default"
-_NOT_AGGREGATED = "it is restored only as a dependency, so its rules are not aggregated into other roles"
+_NOT_DEFAULT = "this object is restored only as a dependency, so it will not become the cluster-wide default"
+_NOT_AGGREGATED = "this role is restored only as a dependency, so its rules are not aggregated into other roles"
 
 
 class Confinement:
@@ -169,7 +169,7 @@ class Lacks:
             if secret not in pull_secrets(namespace, living):
                 why = f"{reference} no longer lists it as an image pull secret"
                 remedy = advice(
-                    "to change the ServiceAccount for all of its pods, {}",
+                    "to update the ServiceAccount, which affects all pods that use it, {}",
                     self._remedies.by_overwriting(account.identity),
                 )
                 yield Lack(secret, step.reference, why, remedy)

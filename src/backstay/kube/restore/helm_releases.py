@@ -68,8 +68,8 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
             _hold_back(release, steps, added)
             plan.helm_advice.append(f"{name} {advice}")
             plan.warnings += [
-                f"{name_of(step.identity)} is restored without the rest of its release, so the next `helm upgrade` "
-                "may change it again"
+                f"{name_of(step.identity)} is restored without the rest of its Helm release, so the next `helm "
+                "upgrade` may overwrite the restored version"
                 for step in steps
                 if step.action is Action.OVERWRITE
             ]
@@ -147,7 +147,9 @@ def _advice(release: HelmRelease, stored: list[JsonObject], present: list[JsonOb
         return f"no longer has the backed-up revision in its history; {_SELECT_ALL}"
     rollback = suggest(ROUTINE, "helm rollback {} {} -n {}{}", release.name, revision, release.namespace, helm_options)
     lost = sorted(_with_data(manifests_of(present[-1])) - _with_data(manifests))
-    warning = f"first back up the data in {', '.join(lost)}, which a rollback would delete, and then " if lost else ""
+    warning = (
+        f"a rollback would delete the data in {', '.join(lost)}, so back that data up first and then " if lost else ""
+    )
     return (
         f"is now at revision {revision_of(present[-1])}; {warning}roll back to the backed-up revision with `{rollback}`"
     )
