@@ -68,10 +68,10 @@ class Problem(NamedTuple):
 PROBLEMS: dict[str, str] = {
     "encrypted": "encrypted at rest, and --encryption-config was not specified",
     "key-missing": "encrypted with a key or provider that is not in the specified configuration",
-    "decryption-failed": "the value cannot be decrypted with the encryption key that it refers to",
+    "decryption-failed": "the value cannot be decrypted with the encryption key named in its prefix",
     "plugin-failed": "the key management (KMS) plugin did not decrypt the value's encryption key",
-    "unknown-type": "this version of backstay does not recognise the type, so fields are shown by number",
-    "not-converted": "backstay cannot convert from the stored API version, so the object is shown in that version",
+    "unknown-type": "this version of backstay does not recognise the type, so field numbers are shown instead of names",
+    "not-converted": "the object is shown in its stored API version because backstay cannot convert it",
     "damaged": "the stored value is corrupt; only the readable parts are shown",
     "no-object": "the value is not a Kubernetes object",
 }

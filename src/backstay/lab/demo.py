@@ -60,7 +60,7 @@ STORY = (
         ),
     ),
     Chapter(
-        "Within two minutes, the timer archives these changes, even though no new backup is taken",
+        "Within two minutes, the backup timer archives these changes without taking a new backup",
         ("backstay run --once",),
     ),
     Chapter(

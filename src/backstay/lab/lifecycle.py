@@ -159,7 +159,7 @@ class Practice:
         if name and name != self.progress.current:
             if name not in self.left():
                 raise errors.LabAbsent(
-                    f"you do not have an unfinished attempt at the lab {name}",
+                    f"there is no attempt in progress for the lab {name}",
                     next_step=f"start the lab with `{suggest(OWN, 'backstay lab start {}', name)}`",
                 )
             self.pause()

@@ -125,8 +125,8 @@ def prove(lab: Lab, engine: EtcdProgram | None, tools: str, watching: Progress, 
         if untouched.held:
             raise _failed(
                 lab,
-                f"the lab did not start in a broken state: {untouched.held} of its goals were already met before "
-                "the solution ran",
+                f"the lab's initial state is not broken as intended: {untouched.held} of its goals were already met "
+                "before the solution was run",
             )
         watching.begin("running the solution", None)
         done = desk.run(f"set -e\n{lab.solution(tools)}")

@@ -86,6 +86,6 @@ def burst_warning(tier: Tier) -> str:
         return ""
     once = " ".join(["0", *schedule.cron.text.split()[1:]])
     return (
-        f"the schedule `{schedule.cron.text}` starts a backup every minute and then pauses for up to "
-        f"{span_text(schedule.longest_pause)}; to take one backup in each of these hours, use `{once}`"
+        f"the schedule `{schedule.cron.text}` starts a backup every minute during the specified hours and then pauses "
+        f"for up to {span_text(schedule.longest_pause)}. To take only one backup in each of those hours, use `{once}`"
     )

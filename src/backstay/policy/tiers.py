@@ -75,8 +75,9 @@ class Tier:
             )
         if self.archive is not None and self.archive.length > self.keep.length:
             raise ValueError(
-                "backups are needed to restore from the change archive, so they must be kept at least as long as the "
-                f"archive ({self.archive}); set a retention of {self.archive} or more instead of {self.keep}"
+                f"backups must be kept at least as long as the change archive ({self.archive}), because restoring "
+                f"from the archive requires a backup. Set the retention period to {self.archive} or more instead of "
+                f"{self.keep}"
             )
 
     def keeping_changes(self, period: Period) -> Tier:

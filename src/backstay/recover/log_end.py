@@ -49,4 +49,4 @@ def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
     reached = max([last, *(name.index for name in names if name is not None)])
     if applied < reached:
         return f"the member had reached WAL entry {reached}, but only entries up to {applied} are usable"
-    return "" if applied == reached else f"the WAL ends at entry {reached} and is behind the data"
+    return "" if applied == reached else f"the WAL ends at entry {reached}, but the database contains later entries"

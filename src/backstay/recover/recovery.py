@@ -491,7 +491,7 @@ class Recovery:
             raise errors.RecoveryAbsent(
                 "there is no interrupted recovery to resume",
                 where=str(standby.path),
-                why="this host is stopped only because `backstay recover --stand-by` was run on it",
+                why="etcd on this host was stopped by `backstay recover --stand-by`, not by an interrupted recovery",
                 next_step=advice(
                     "to join this host to the recovered cluster, run `sudo backstay recover --join URL --founder ID` "
                     "here; the exact command is at the end of the report on the first recovered host. To restart "

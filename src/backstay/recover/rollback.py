@@ -40,8 +40,8 @@ from backstay.text.values import hex_id, span_text
 
 AS_IT_IS = (
     "to restart this host with its current data, run `backstay recover --resume`. To roll back all hosts to the old "
-    "data, first run `backstay recover --stand-by` on the other hosts too, then run `backstay recover --rollback "
-    "--before ID` on every host, using the ID that --stand-by printed on that host"
+    "data, first run `backstay recover --stand-by` on the other hosts. Then run `backstay recover --rollback "
+    "--before ID` on every host, where ID is the value that --stand-by printed on that host"
 )
 """The next step for a host that stands by and must not go back alone."""
 TO_ITS_END = "finish the recovery with `backstay recover --resume`; this host's old data is kept"

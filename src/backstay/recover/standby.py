@@ -135,9 +135,9 @@ def stop_order_warning(facts: HostFacts, clock: Clock) -> str:
     if serves_reads(with_short_deadline([etcd.endpoint], etcd.credentials), clock=clock):
         return ""
     return (
-        "this may be the last running member that has data. If it stops first, the members that have lost their data "
-        "can form an empty cluster, so stop those members before this one. With --hosts, backstay stops the members "
-        "in the correct order"
+        "this may be the last running member that still has data. Stop the members that have lost their data first, "
+        "because they could otherwise form an empty cluster. If you use --hosts, backstay stops the members in the "
+        "correct order"
     )
 
 
@@ -155,8 +155,8 @@ def _rollback_notice(recovered: str, founder: str) -> str:
         return advice("{}; to restart it with its old data, run `backstay recover --rollback`", stands)
     back = suggest(OWN, "backstay recover --rollback --before {}", recovered)
     return advice(
-        "{}; to restart it with its current data, run `backstay recover --resume`; to restart it with the data from "
-        "before the recovery, run `{}`",
+        "{}. To restart with the current data, run `backstay recover --resume`. To roll back to the data from before "
+        "the recovery, run `{}`",
         stands,
         back,
     )

@@ -102,10 +102,11 @@ def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], n
         f"this host must wait for {founder}, which was designated to create the new cluster and may already have done so",
         where=voter.name,
         why=f"`{typed}` was run on this host at {datetime.fromtimestamp(voter.voted_at, UTC):%H:%M} UTC",
-        next_step=f"choose one of three options. (1) Finish the recovery on {founder}; its report ends with the "
-        f"command to run here. (2) If {founder} has not created the cluster yet, make it wait for this host instead: "
-        f"run `{answer}` on {founder}, then rerun your command here with the `--seen '...'` option from its output. "
-        f"(3) If {founder} is permanently lost, rerun your command with `{fragment('--gone {}', founder)}`",
+        next_step=f"choose one of three options. (1) Finish the recovery on {founder}, then run the command at the "
+        f"end of that report on this host. (2) If {founder} has not created the cluster yet, you can create it on "
+        f"this host instead: run `{answer}` on {founder}, then rerun your command here with the `--seen '...'` option "
+        f"that is printed. (3) If {founder} is permanently lost, rerun your command with "
+        f"`{fragment('--gone {}', founder)}`",
     )
 
 

@@ -45,8 +45,8 @@ type Documents = dict[str, Any]
 FEWEST_RECIPIENTS = 2
 _RESTORE_OR_REPAIR = (
     "stop the cleanup job or lifecycle rule that is deleting files from the repository, then run `backstay repair "
-    "REPO` on a host that takes backups. If you need to restore first, run `backstay restore REPO --identity KIT "
-    "--to restored.db`, where KIT is the recovery kit"
+    "REPO` on a host that takes backups. If you need to restore a backup before the repair, run `backstay restore "
+    "REPO --identity KIT --to restored.db`, where KIT is the recovery kit"
 )
 
 
@@ -203,8 +203,8 @@ class Repository:
             raise errors.RepositoryRolledBack(
                 f"`{object_names.trust(number)}` is missing",
                 where=self.store.location,
-                why=f"`{where}` depends on this version of the list of trusted hosts; without it, backstay could "
-                "trust keys that have been revoked",
+                why=f"the missing file contains the list of trusted hosts that was in effect when `{where}` was "
+                "written. Without that list, backstay might trust keys that have been revoked",
                 next_step="if you have a replica of this repository, copy the missing file from the replica or use "
                 "the replica instead",
             )
@@ -311,9 +311,9 @@ def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
     offline = sum(recipient.offline and not recipient.is_service for recipient in recipients)
     if count < FEWEST_RECIPIENTS or not offline:
         raise errors.RecipientsTooFew(
-            f"a repository requires at least {FEWEST_RECIPIENTS} recipients, one of which must be marked as offline "
-            f"(its key is kept on paper or in a safe). This repository would have {count}, with {offline} marked as "
-            "offline"
+            f"a repository requires at least {FEWEST_RECIPIENTS} recipients. One recipient must be marked as offline, "
+            f"which means that its key is kept on paper or in a safe. This repository would have {count} in total, "
+            f"with {offline} marked as offline"
         )
 
 
@@ -336,8 +336,7 @@ def open_repository(
             raise errors.ObjectMissing(
                 f"this location contains backups, but `{object_names.DESCRIPTION}` has been deleted",
                 where=store.location,
-                why="this is the oldest file in a repository, so it is the first to be deleted by a lifecycle rule "
-                "or cleanup job",
+                why="lifecycle rules and cleanup jobs delete this file first because it is the oldest file in the repository",
                 next_step=advice(_RESTORE_OR_REPAIR),
             ) from problem
         raise errors.RepositoryMissing("there is no repository at this location", where=store.location) from problem
@@ -360,7 +359,7 @@ def open_repository(
 def trust_rolled_back(number: int, location: str) -> errors.BackstayError:
     """The error for the trust document `number`, which this host has read before."""
     return errors.RepositoryRolledBack(
-        f"version {number} of the repository's list of trusted hosts has been deleted or replaced since this host last read it",
+        f"the repository's list of trusted hosts (version {number}) has been deleted or replaced since this host last read it",
         where=location,
     )
 

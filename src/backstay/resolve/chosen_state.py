@@ -120,7 +120,9 @@ def report_state(chosen: ChosenState, access: Access, reporter: Reporter, now: d
     if state.is_archived and state.time is not None:
         until = moment_text(state.time, now, seconds=True)
         without = fragment("--at {}", state.backup)
-        text = f"reading {name} as of {until} UTC (revision {state.revision}); use `{without}` for {backup}"
+        text = (
+            f"reading {name} as of {until} UTC (revision {state.revision}); to read {backup} instead, use `{without}`"
+        )
     else:
         text = f"reading {backup} in {name} (revision {state.revision})"
     reporter.note(escaped(text), at=state.at, revision=state.revision, time=f"{state.time:%Y-%m-%dT%H:%M:%S}Z")
@@ -158,6 +160,6 @@ def _warn_of_mass_deletion(repository: Repository, newest: State, access: Access
             "--at {}", newest._replace(revision=revision).address() if revision > since else f"{backup.id}@{revision}"
         )
         reporter.warn(
-            "this restore point is missing many keys that were deleted after the last backup; to read the data as it "
-            f"was before the deletion, use `{before}`"
+            "many keys were deleted between the last backup and this restore point; to read the data as it was "
+            f"before the deletion, use `{before}`"
         )

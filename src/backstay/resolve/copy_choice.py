@@ -117,7 +117,7 @@ class CopyChoice:
         failed = ((copy.name, copy.problem) for copy in self.copies[1:] if copy.problem is not None)
         found = [Omission(_unreadable(name, problem), is_known=False) for name, problem in failed]
         found += [
-            Omission(f"{copy.name} has a newer restore point that requires its private key")
+            Omission(f"{copy.name} has a newer restore point that cannot be read without a private key")
             for copy in self.locked_ahead
         ]
         if self.has_newer_file:
@@ -133,7 +133,7 @@ class CopyChoice:
             assert copy.locked_until is not None
             until = moment_text(copy.locked_until, now)
             yield advice(
-                "{} has a newer restore point, from {} UTC; to read it, add --identity with its private key",
+                "{} has a newer restore point, from {} UTC; to read it, specify the repository's private key with --identity",
                 copy.name,
                 until,
             )

@@ -18,8 +18,8 @@ def etcd_for_drills(named: Path | None, environment: Mapping[str, str]) -> EtcdP
 def unused_images(environment: Mapping[str, str]) -> list[str]:
     """For a drill that has found no etcd: a note about each image called etcd, and how to use it."""
     return [
-        f"the etcd binary in the image {name} was not used, because the image may come from an untrusted pod or the "
-        "binary does not run on this host. If you "
+        f"the etcd binary in the image {name} was not used, either because the image may come from an untrusted pod "
+        "or because the binary cannot run on this host. If you "
         + (
             f"trust the image, add `{fragment('--etcd {}', path)}`"
             if path

@@ -37,11 +37,11 @@ def _warning(repository: Repository) -> str:
         return ""
     if note.time is None:
         return (
-            f"`{location}` may be missing the latest backups, because the repository appears to have been moved. The "
-            "new location is not shown because the record of the move is corrupt or was not signed by a trusted host"
+            f"the repository appears to have been moved, so `{location}` may be missing the latest backups. The new "
+            "location is not shown because the record of the move is corrupt or was not signed by a trusted host"
         )
     return escaped(
         f"`{location}` may not contain the latest backups, because {note.host} moved the repository to "
-        f"`{note.location}` on {note.time:%Y-%m-%d %H:%M} UTC; check that the new location belongs to you, then use "
-        "it instead"
+        f"`{note.location}` on {note.time:%Y-%m-%d %H:%M} UTC. Check that the new location belongs to you before you "
+        "switch to it"
     )

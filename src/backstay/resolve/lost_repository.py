@@ -55,8 +55,8 @@ def refuse_shared_id(configuration: Configuration, source: str, target: str) -> 
     if shared:
         raise errors.Usage(
             f"nothing was copied because the cluster {shared[0]} backs up to both {source} and {target}",
-            why="the copy would have the same repository ID as the original, so other hosts would mistake the two "
-            "for one repository and report that it had been rolled back",
+            why="the copy would have the same repository ID as the original, so other hosts would treat the two as "
+            "one repository and falsely report a rollback",
             next_step=advice(
                 "if {} has been destroyed, recreate it with `{}`, where KIT is the recovery kit. To keep a copy of "
                 "{}, choose a location that does not receive backups",

@@ -252,8 +252,8 @@ def refuse_unknown_start(host: Host, access: Access) -> None:
     if not _has_installation(discover(host.root), host):
         raise errors.NoEtcdFound(
             f"cannot determine how the etcd at {clusters[0].endpoints[0]} is started or where its data is stored",
-            why="the current user is not running a single-member etcd at that address, and the etcd command line was "
-            "not recorded by any backup",
+            why="backstay did not find a single-member etcd running as the current user at that address. It also "
+            "could not find the etcd command line in any backup",
             next_step="start etcd as usual, even if its data directory is empty (rename a corrupt directory first), "
             "then run the same command again. If etcd runs as another user, run the command as that user",
         )
@@ -283,8 +283,7 @@ def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEt
         return own
     other = fitting[0]
     raise errors.InstallationUnclear(
-        f"the etcd instance with the data directory `{other.data_directory}` has never been backed up using the "
-        f"configuration `{file}`",
+        f"the configuration `{file}` has never been used to back up the etcd instance in `{other.data_directory}`",
         why=f"that etcd instance uses the same address, but it is backed up using {', '.join(sorted(other.configurations))}",
         next_step=f"to use that etcd, add {fragment('--data-dir {}', other.data_directory)}. Otherwise, start your "
         "etcd as usual, even if its data directory is empty, and run the same command again",
@@ -382,7 +381,7 @@ def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
 def _two_etcds(last: LastBackedUp, installed: Installation) -> errors.BackstayError:
     choices = (fragment("--data-dir {}", directory) for directory in (installed.data_dir, last.directory) if directory)
     return errors.InstallationUnclear(
-        f"the last backup was taken from an etcd instance at {last.endpoints[0]} that is not the one installed on this host",
+        f"the last backup was taken from the etcd at {last.endpoints[0]}, not from the etcd that is installed on this host",
         why="the backed-up instance was started manually and stores its data in "
         f"{last.directory or 'an unknown directory'}, whereas the {installed} uses {installed.data_dir}",
         next_step="choose one: " + " or ".join(choices),
@@ -393,10 +392,11 @@ def _start_unknown(last: LastBackedUp, others: Sequence[Path]) -> errors.Backsta
     place = f"stores its data in {last.directory}" if last.directory else "stores its data in an unknown directory"
     return errors.InstallationUnclear(
         f"the most recently backed-up etcd instance {place}, but backstay cannot determine how to start it",
-        why="the backup ran without permission to read the etcd settings. backstay knows of these data directories, "
-        f"but they may be out of date: {', '.join(map(str, others))}",
-        next_step="start etcd as usual; if that fails, rename its data directory and start it with an empty one. "
-        f"Then run the same command again. To use a different directory, add {fragment('--data-dir {}', others[0])}",
+        why="the backup process did not have permission to read the etcd settings. These data directories were "
+        f"recorded earlier and may be out of date: {', '.join(map(str, others))}",
+        next_step="start etcd as usual. If etcd fails to start, rename its data directory and try again with an "
+        "empty directory. Then rerun this command. To use a different directory, add "
+        f"{fragment('--data-dir {}', others[0])}",
     )
 
 

@@ -192,7 +192,10 @@ def period_of_opened(objects: Objects, now: datetime) -> str:
     state = source.state
     if state.is_archived and state.time is not None and objects.revision == state.revision:
         without = fragment("--at {}", state.backup)
-        return f"searched only the data as of {moment_text(state.time, now, seconds=True)} UTC; use `{without}` for {backup}"
+        return (
+            f"searched only the data as of {moment_text(state.time, now, seconds=True)} UTC; to search {backup} "
+            f"instead, use `{without}`"
+        )
     relation = "after" if objects.revision > source.point.facts.revision else "in"
     return f"searched only revision {objects.revision}, {relation} {backup}"
 

@@ -256,8 +256,8 @@ class Access:
             return configuration.scratch_dir
         usual = scratch_place(self.environment)
         warn(
-            f"cannot write to `{configuration.scratch_dir}` (`scratch_dir` in backstay.toml), using `{usual}` "
-            "instead; create or mount the directory and redeploy"
+            f"cannot write to `{configuration.scratch_dir}` (`scratch_dir` in backstay.toml), so `{usual}` is used "
+            "instead. Create or mount the configured directory, then redeploy"
         )
         return usual
 
@@ -538,9 +538,9 @@ def _require_known_to_kit(access: Access, repository: Repository) -> None:
         raise errors.RepositoryRolledBack(
             "this repository does not recognise the specified recovery kit",
             where=repository.store.location,
-            why="there are three possible causes: this is a different repository, the repository was not updated "
-            "when the recovery kit was replaced, or its list of trusted hosts was rolled back. After a rollback, it "
-            "may contain forged backups",
+            why="this may be a different repository, or it may not have been updated when the recovery kit was "
+            "replaced. It is also possible that the list of trusted hosts was rolled back, in which case the "
+            "repository may contain forged backups",
             next_step="use another repository. If this repository was unavailable when the recovery kit was "
             "replaced, repeat the command that replaced the kit",
         )

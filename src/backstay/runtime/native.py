@@ -48,7 +48,7 @@ def slowness_note() -> str:
     if absent is None or os.environ.get(SWITCH) == "0":
         return ""
     return (
-        "the Rust extension is not installed, so backups and restores take about twice as long and the embedded "
-        "server is about ten times slower than etcd. To build the extension, install Rust 1.100 or later and "
-        "reinstall backstay"
+        "the Rust extension is not installed. Without it, backups and restores take about twice as long, and the "
+        "embedded server is about ten times slower than etcd. To build the extension, install Rust 1.100 or later "
+        "and reinstall backstay"
     )

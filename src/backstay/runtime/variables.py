@@ -30,8 +30,8 @@ def require_plain_values(
         if name.startswith(prefixes) and (mistake := _mistake_in(name, value)):
             raise error(
                 f"the value of {name} {mistake}",
-                next_step=f"correct the value of {name}. Common causes are quotation marks, which `docker run "
-                "--env-file` does not strip, and a trailing line break from `echo` without -n",
+                next_step=f"correct the value of {name}. Check for quotation marks, which `docker run --env-file` "
+                "does not strip. Also check for a trailing newline, which `echo` adds unless you use -n",
             )
 
 

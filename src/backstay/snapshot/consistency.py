@@ -166,7 +166,7 @@ def check_reachability(inspection: Inspection) -> Iterator[Finding]:
         longer = f"; {size_text(beyond)} of data follow the last page" if beyond > 0 else ""
         yield HOT_COPY.at(
             "file",
-            "the file has no trailing SHA-256 checksum and appears to have been copied while etcd was running: "
+            "the file does not end with a SHA-256 checksum and appears to have been copied while etcd was running: "
             f"{', '.join(signs)}{longer}",
         )
 

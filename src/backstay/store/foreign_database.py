@@ -41,7 +41,8 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
             reasons.append(overlap.contradiction)
         elif not overlap.confirmed and overlap.unexplained >= _MANY_WRITES:
             reasons.append(
-                f"the database should contain the last {overlap.unexplained} writes from the WAL, but all of them are missing"
+                f"none of the last {overlap.unexplained} writes in the WAL appear in the database, although they "
+                "should have been applied"
             )
         else:
             return None

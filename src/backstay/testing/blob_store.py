@@ -88,7 +88,7 @@ def _a_stream_is_stored_like_bytes(store: BlobStore) -> None:
     require(store.put("stream", stream_of(content)) == len(content), "put returns the size of a stream")
     require(
         store.put("function", lambda: stream_of(content)) == len(content),
-        "put returns the size of a stream provided by a function",
+        "put returns the number of bytes written when the input stream is supplied by a function",
     )
     require(store.put("view", memoryview(content)) == len(content), "put accepts a memoryview and returns its size")
     for name in ("stream", "function", "view"):
@@ -262,7 +262,10 @@ def _a_locked_object_is_kept_until_its_date(store: BlobStore) -> None:
         refuses(errors.LockUnsupported, lambda: store.locked_until("locked"))
         store.delete("locked")
         return
-    require(store.features().locks is not Answer.NO, "a store that supports locks must not declare them unsupported")
+    require(
+        store.features().locks is not Answer.NO,
+        "a store that implements locks must not report that locks are unsupported",
+    )
     require(store.locked_until("locked") == until, "the store returns the expiry date of a lock")
     store.lock("locked", now + timedelta(seconds=1))
     require(store.locked_until("locked") == until, "a lock is never shortened")

@@ -22,7 +22,7 @@ def describe(verdict: Verdict) -> str:
         case verdicts.Join(_, joining, gone):
             return f"the cluster is running without {names_of((*joining, *gone))}"
         case verdicts.Start(missing):
-            return f"etcd on {names_of(missing)} is not serving as part of this cluster"
+            return f"etcd on {names_of(missing)} is not serving requests for this cluster"
         case verdicts.Stranger(member):
             return f"{member.host} belongs to a different cluster"
         case verdicts.Refusing(members):

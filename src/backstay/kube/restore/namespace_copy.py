@@ -64,7 +64,7 @@ class NamespaceCopy:
             return  # a class or a definition, which the copy shares
         yield from self.notes[reference]
         if reference in self.suspended and is_true(obj, "spec", "suspend"):
-            yield "is suspended so that it does not duplicate the original's work"
+            yield "is suspended so that the copy does not repeat the work of the original"
         if paths := _mentions(identity, obj, self.original):
             yield f"still refers to {self.original} in {', '.join(paths)}"
 
@@ -141,7 +141,7 @@ def _pointing_into(objects: Objects, old: str, new: str) -> Iterator[tuple[Refer
 def _why_left_out(identity: Identity, obj: JsonObject) -> str:
     pod = pod_of(identity, obj)
     if helm.revision_of(obj):
-        return "this release record would allow Helm to modify or delete the original"
+        return "copying this Helm release record would allow Helm to modify or delete the original release"
     if identity.group_resource == SNAPSHOTS:
         return "it would take a new snapshot of an empty PVC"
     if _ROUTES.fullmatch(identity.kind):
@@ -151,7 +151,7 @@ def _why_left_out(identity: Identity, obj: JsonObject) -> str:
     if pod.get("hostNetwork"):
         return "it would use the same host ports as the original"
     if shared := [text(volume, "name") for volume in mappings(pod, "volumes") if volume.keys() - _OWN_VOLUMES]:
-        return f"it would mount the original's volume {shared[0]}, which does not use a PVC"
+        return f"the copy would share the volume {shared[0]} with the original, because that volume is mounted without a PVC"
     return ""
 
 
@@ -209,7 +209,10 @@ def _untrack(identity: Identity, obj: JsonObject) -> list[str]:
     if gitops.INSTANCE_LABEL not in labels or mappings(obj, "metadata", "ownerReferences"):
         return []
     if identity.group_resource == "pods":
-        return [f"keeps the label {gitops.INSTANCE_LABEL} for its Services, so Argo CD may prune it"]
+        return [
+            f"keeps the label {gitops.INSTANCE_LABEL} because Services may select on it. As a result, Argo CD may "
+            "prune this pod"
+        ]
     del labels[gitops.INSTANCE_LABEL]
     if not labels:
         del obj["metadata"]["labels"]

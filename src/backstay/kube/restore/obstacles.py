@@ -95,7 +95,8 @@ class ObstacleSearch:
         if not old or old == present:
             if not step.remedy and (step.needs_deletion or step.cause is Cause.IN_USE):
                 step.remedy = (
-                    "this PVC is left unchanged because backstay only replaces a PVC to bind it to its original volume"
+                    "this PVC is left unchanged because backstay replaces a PVC only if the replacement can be bound "
+                    "to the original volume"
                 )
             return None
         if step.action is Action.OVERWRITE and not step.fixed_fields:
@@ -122,9 +123,9 @@ class ObstacleSearch:
                 if (quantity(size) or 0) > (quantity(capacity) or 0) and not is_terminating(statefulset):
                     claim.outgrown_by = Reference.to(identity)
                     claim.size_problem = (
-                        f"delete statefulsets.apps/{identity.name} with --cascade=orphan, because its next PVC would "
-                        f"also get an empty volume: its template requests {size}, but the original volume provides "
-                        f"only {capacity}"
+                        f"delete statefulsets.apps/{identity.name} with --cascade=orphan. Its PVC template requests "
+                        f"{size}, but the original volume provides only {capacity}, so the next PVC that it creates "
+                        "would also get an empty volume"
                     )
 
     def _of_fixed_field(self, step: Step, plan: Plan) -> Obstacle | None:
@@ -141,11 +142,11 @@ class ObstacleSearch:
     def _cautions(self, step: Step, plan: Plan) -> Iterator[str]:
         """An object that is overwritten only after a person's decision is not deleted without one either."""
         if step.stops_replicas:
-            yield "check that it is safe to stop its newer replicas"
+            yield "check that the replicas added since the backup can be stopped safely"
         if step.identity.group_resource == "services" and has_addresses(step.living or {}):
             yield "check that its clients do not depend on its current addresses"
         if self._is_other_cluster:
-            yield "check that this cluster does not need its existing version of the object"
+            yield "check that this cluster no longer needs the object that will be replaced"
         if plan.helm_advice and release_of(step.living):
             yield "check that the old version is compatible with the rest of its Helm release"
 

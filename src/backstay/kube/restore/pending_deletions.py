@@ -112,8 +112,8 @@ def _release(api: ApiServer, obstacle: Obstacle, *, has_dependents: bool) -> Non
 def _without(backend: Backend) -> str:
     """The server of a webhook is often the very controller whose cleanup must not run."""
     return advice(
-        "{} is not responding, and starting its backend may trigger the finalizer's cleanup. Instead, {}. Then rerun "
-        "the command",
+        "{} is not responding. Starting its backend could cause the finalizer to delete resources. Instead, {}. "
+        "Then rerun the command",
         backend.title,
         backend.last_resort,
     )

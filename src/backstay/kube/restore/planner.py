@@ -200,9 +200,11 @@ class Planner:
         step.owners = tuple(self._owners(step.identity, step.stored))
         step.action = Action.CREATE
         if step.is_spared:
-            step.problem = f"{step.why}, and the plan did not include its patched version"
+            step.problem = f"{step.why}, and the restore plan does not contain a patched version of the object"
         elif step.identity.group_resource in (SNAPSHOTS, CONTENTS):
-            step.problem = f"{step.why}, and the plan did not check whether the storage backend retains the snapshot"
+            step.problem = (
+                f"{step.why}, and backstay has not checked whether the snapshot still exists in the storage backend"
+            )
         if step.problem or not (step.body or self._make_body(step)):
             step.action, step.is_expected = Action.LEAVE, False
 
@@ -335,8 +337,8 @@ class Planner:
                 step.problem = step.why if obj.key in self._overwrite else step.problem
         elif step.is_confined and self._confinement.is_aggregated(step.stored):
             step.leave_out(
-                "it is only a dependency, and restoring it would add its rules to an aggregated role, even if its "
-                "labels were changed",
+                "this role was selected only as a dependency, and restoring it would add its rules to an aggregated "
+                "role even if its labels were changed",
                 None,
             )
             step.adaptation, step.is_confined = "", False
@@ -376,7 +378,9 @@ class Planner:
                 step.stored = registered_node(step.stored, living)
         elif is_new and (marked := with_helm_marks(step.stored, living)) != step.stored:
             step.stored = marked
-            step.adaptation = "Helm has reinstalled it, so Helm's labels and annotations are preserved"
+            step.adaptation = (
+                "Helm has reinstalled this object, so its current Helm labels and annotations are preserved"
+            )
 
     def _is_chosen_node(self, step: Step) -> bool:
         """Whether it is a Node that the user has asked for, by its name or its type."""
@@ -485,7 +489,7 @@ class Planner:
             step.is_expected = False
             if step.was_missing:
                 comes = (
-                    "its kubelet will register it the next time it starts"
+                    "the kubelet will register this node the next time the kubelet starts"
                     if identity.resource == "nodes"
                     else "it is usually not needed"
                 )
@@ -531,7 +535,7 @@ class Planner:
             return "it is specific to each cluster"
         parents = [parent for parent in deleted_with(identity, step.stored) if self.stored(parent) is not None]
         if parents and all(map(self._drops_children, parents)):
-            return "its owner has changed since the backup or is not restored"
+            return "its owner has changed since the backup or is not being restored"
         return ""
 
     def _drops_children(self, reference: Reference) -> bool:

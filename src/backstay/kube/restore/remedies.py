@@ -70,7 +70,7 @@ class Remedies:
     def _of_left_out(self, step: Step) -> str:
         is_pod_of_job = step.left is Left.OWNED and step.identity.group_resource == "pods"
         if is_pod_of_job or step.creator in (Creator.HISTORY, Creator.ONLY_CONTROLLER):
-            return "it is recreated when its owner is restored to the backed-up version"
+            return "this object will be recreated when its owner is restored from the backup"
         if step.left is Left.DATA:
             return advice("if its disk still exists, {}", self.by_naming(step.identity))
         return self.by_naming(step.identity)

@@ -228,8 +228,8 @@ class Restore:
                 step.is_in_doubt = True
                 change = earlier[step.reference].value
                 step.why = (
-                    f"it was {change} just before the selected restore point; use {fragment('--at {}', before)} to "
-                    "restore the version from before that change"
+                    f"the object was {change} just before the selected restore point; to restore the previous "
+                    f"version, use {fragment('--at {}', before)}"
                 )
         return plan
 
@@ -355,7 +355,7 @@ class Restore:
         uids = [text(obj, "metadata", "uid") for obj in (stored.json if stored is not None else None, living)]
         if all(uids) and uids[0] != uids[1]:
             raise errors.OtherCluster(
-                "the backup belongs to a different cluster than this kubeconfig context",
+                "the backup was not taken from the cluster that this kubeconfig context points to",
                 where=f"{self._api.access.server}, context {self._api.access.context}",
             )
 

@@ -62,8 +62,8 @@ class ResultCheck:
         """The differences that are probably intended. A person reads them as remarks, and a program as `RestoreConflict`."""
         if bindings := plan.revoked_bindings:
             yield errors.RestoreConflict(
-                f"the restored workloads are missing {counted(len(bindings), 'role binding')} that had been deleted "
-                "before the incident",
+                f"{counted(len(bindings), 'role binding')} had been deleted before the incident, so the restored "
+                "workloads may be missing permissions",
                 why=", ".join(str(binding.reference) for binding in bindings[:_MOST_NAMED]),
                 next_step=_lines(
                     "if this access was revoked intentionally, no action is needed. Otherwise:",
@@ -88,7 +88,7 @@ class ResultCheck:
         left = [addition for addition in plan.added if not addition.is_gone]
         if left and (not plan.is_chosen or self.prunes or plan.helm_advice):
             way = (
-                "see the report for the reason that each object was kept"
+                "see the report to find out why each object was kept"
                 if self.prunes
                 else "keep them, or delete them with --prune"
             )
@@ -99,7 +99,7 @@ class ResultCheck:
             )
         if self.prunes and plan.unlisted:
             raise errors.RestoreConflict(
-                "some resource types could not be checked for added objects",
+                "some resource types could not be checked for newly created objects",
                 why=", ".join(plan.unlisted[:_MOST_NAMED]),
                 next_step="rerun the command when these types can be listed, or skip them with --exclude TYPE",
             )
@@ -119,9 +119,9 @@ class ResultCheck:
             )
         if step.left is Left.NOT_READ:
             return (
-                "if the object is encrypted, add --encryption-config FILE. To restore the other objects without this "
-                f"type, add {fragment('--exclude {}', step.identity.group_resource)}; their operators will then "
-                "create new objects of this type"
+                "if the object is encrypted, add --encryption-config FILE. To skip this resource type and restore "
+                f"everything else, add {fragment('--exclude {}', step.identity.group_resource)}; the operators will "
+                "then create new objects to replace the skipped ones"
             )
         if step.cause is Cause.OUTAGE:
             backend = failed_backend(self.api, step.problem, text(step.body or step.stored, "apiVersion"))

@@ -82,7 +82,7 @@ class StepPatches:
         )
         if not step.patched_fields and (unsent := [change.path for change in changes if change.after is not MISSING]):
             raise errors.PatchInvalid(
-                f"a patch for {identity} only sets fields that are not restored",
+                f"a patch for {identity} has no effect because backstay does not restore any of the fields that it sets",
                 why=", ".join(unsent),
                 next_step="remove the patch or narrow its target",
             )

@@ -35,7 +35,8 @@ from backstay.kube.volume_snapshots import (
 _VOLUMES = "persistentvolumes"
 _TRY_LATER_BACKUP = "restore it from a later backup, or skip it with --exclude"
 _BIND_BY_HAND = (
-    "if the storage snapshot still exists, create a VolumeSnapshotContent with its handle; or skip it with --exclude"
+    "if the snapshot still exists in the storage backend, create a VolumeSnapshotContent that refers to its snapshot "
+    "handle. Otherwise, skip the object with --exclude"
 )
 
 
@@ -93,7 +94,7 @@ class StorageSteps:
         if self._would_end_retention(step):
             step.stored = with_policy_retain(step.stored)
             step.adaptation = (
-                "its policy remains Retain because restoring the policy from the backup could delete its data"
+                "its policy remains Retain because reverting to the backed-up policy could cause the data to be deleted"
             )
 
     def require_retention(self, step: Step) -> None:
@@ -179,7 +180,7 @@ class StorageSteps:
             step.remedy = "use the existing volume, because a disk with two PersistentVolumes could be mounted twice"
             return f"its disk already exists in the cluster as the volume {text(other, 'metadata', 'name')}"
         if resource in OF_GROUPS:
-            step.remedy = "bind it to its content manually as a pre-provisioned group snapshot"
+            step.remedy = "create it manually as a pre-provisioned group snapshot that refers to the existing content"
             step.problem = "restoring a group snapshot would take a new snapshot"
         elif resource == CONTENTS:
             step.problem = self._check_content(step)
@@ -233,7 +234,7 @@ class StorageSteps:
             )
             second = Step(identity, Action.CREATE, stored=binding.second, was_missing=True, is_dependency=True)
             second.adaptation = (
-                f"it reuses the handle of {reference.name}, which cannot be bound to a new VolumeSnapshot"
+                f"it has the same snapshot handle as {reference.name}, which cannot be bound to a new VolumeSnapshot"
             )
             self.second_contents.append(second)
         step.body["spec"] = {**mapping(step.body, "spec"), "source": {"volumeSnapshotContentName": binding.content}}
@@ -244,7 +245,7 @@ class StorageSteps:
         """For an object that is restored only if the user names it, and so takes the responsibility."""
         naming = self._remedies.by_naming(*identities)
         if self._is_other_cluster:
-            return advice("once the old cluster no longer uses it, add --with-volumes, or {}", naming)
+            return advice("when the old cluster has stopped using this storage, add --with-volumes, or {}", naming)
         return advice("if it still exists in the storage backend, {}", naming)
 
     def _is_excluded(self, name: str) -> bool:

@@ -58,7 +58,7 @@ class UpdateReview:
         request = result = replacement(step.identity, step.body, living)
         if step.action is Action.OVERWRITE and (claims := deleted_claims(step, request)):
             step.problem = step.refusal = (
-                f"reducing the replica count would cause Kubernetes to delete {', '.join(claims)}, including the data"
+                f"reducing the replica count would cause Kubernetes to delete {', '.join(claims)} and the data stored there"
             )
             step.action, step.is_expected, step.cause = Action.CONFLICT, False, Cause.SCALE_DOWN
             step.fixed_fields = tuple(field for field in step.fields if field.path == "spec.replicas")

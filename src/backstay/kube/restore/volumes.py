@@ -29,10 +29,10 @@ class Fate(Enum):
     """What happens to the data of a claim or a snapshot. The names are part of the JSON output."""
 
     KEPT = Data.OLD, "recovers its original data"
-    FOUND_AGAIN = Data.OLD, "recovers its original data if the disk still exists; its volume is recreated"
+    FOUND_AGAIN = Data.OLD, "recovers its original data through a recreated volume, if the disk still exists"
     BROUGHT = (
         Data.OLD,
-        "recovers its original data if the disk still exists; its volume is taken over from the other cluster",
+        "recovers its original data if the disk still exists, by taking over the volume from the other cluster",
     )
     SNAPSHOT = Data.OLD, "is rebound to its original storage snapshot"
     DELETED = Data.EMPTY, "the reclaim policy has triggered the deletion of its original disk"
@@ -41,31 +41,33 @@ class Fate(Enum):
     UNKNOWN = Data.EMPTY, "its volume does not exist in the cluster or in the backup"
     ELSEWHERE = Data.EMPTY, "its volume belongs to another cluster; add --with-volumes to include it"
     EXCLUDED = Data.EMPTY, "its volume is excluded"
-    ENDING = Data.EMPTY, "its volume was being deleted, so the volume is restored only if you specify it by name"
+    ENDING = Data.EMPTY, "its volume was being deleted; to restore the volume, specify it by name"
     PATCHED = Data.EMPTY, "the patch unbinds it from its volume"
     COPY = Data.EMPTY, "a copied PVC gets a new volume"
     DELETING = (
         Data.UNKNOWN,
-        "it is not rebound to its original disk because the reclaim policy will delete that disk, although the "
-        "volume still exists",
+        "its volume still exists but is not reused, because the reclaim policy will delete the disk",
     )
     ON_A_NODE = (
         Data.UNKNOWN,
-        "its disk is a local path on a node, so the original data is only available if that node is part of this cluster",
+        "its data is stored in a local path on a node and is available only if that node is part of this cluster",
     )
     OTHER_ATTRIBUTES = (
         Data.UNKNOWN,
         "its volume has the original handle, but its volumeAttributes differ from the backup",
     )
-    DOUBTFUL = Data.UNKNOWN, "it is rebound to its original volume, but the reclaim policy may have deleted the data"
+    DOUBTFUL = (
+        Data.UNKNOWN,
+        "the PVC is rebound to its original volume, but the reclaim policy may have deleted the data",
+    )
     REDIRECTED = Data.UNKNOWN, "a patch assigns it a different volume or disk"
     ANY_VOLUME = (
         Data.UNKNOWN,
-        "it is not rebound to its original disk, and Kubernetes may bind it to an existing volume",
+        "the PVC is not rebound to its original disk, so Kubernetes may bind it to another existing volume",
     )
-    FILLED = Data.UNKNOWN, "it is not rebound to its original disk, and the new disk is populated from its dataSource"
+    FILLED = Data.UNKNOWN, "the PVC gets a new disk, populated from its dataSource, instead of its original disk"
     OTHER_VOLUME = Data.UNKNOWN, "it exists but uses a different disk than in the backup"
-    NO_VOLUME = Data.UNKNOWN, "it exists, but the volume that it refers to is missing"
+    NO_VOLUME = Data.UNKNOWN, "the object exists but refers to a volume that is missing"
 
     def __init__(self, data: Data, words: str) -> None:
         self.data = data

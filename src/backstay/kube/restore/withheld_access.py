@@ -43,8 +43,7 @@ class WithheldAccess:
             living = self._living.referred(reference)
             if is_gone(living) or drift(obj.identity, obj.json or {}, living or {}, self._context):
                 self._reasons[obj.identity] = (
-                    "it is not among the selected objects, and objects of this kind are restored only if you specify "
-                    "them by name"
+                    "this object was not selected; objects of this kind are restored only if you specify them by name"
                 )
                 return True
         return False

@@ -33,7 +33,7 @@ def claim_socket(environment: Mapping[str, str]) -> socket.socket | None:
     except BlockingIOError as problem:
         raise errors.ListeningFailed(
             "another console is already running in this lab shell",
-            next_step="stop it, or open a second shell by running `backstay lab resume` in another terminal",
+            next_step="stop that console, or open a second shell by running `backstay lab resume` in another terminal",
         ) from problem
     return inherited
 

@@ -30,12 +30,12 @@ LATER = "deleted later: at most a fifth of all backups at once"
 
 _DESCRIPTIONS = {
     WITHIN: "within the period in which all backups are kept",
-    BEFORE_WINDOW: "the latest backup before the period in which all are kept",
+    BEFORE_WINDOW: "the latest backup before the period in which all backups are kept",
     MINIMUM_POINTS: "one of the most recent backups",
     MINIMUM_SPAN: "the latest backup older than the minimum span",
     LINEAGE: "the latest backup in its lineage",
     VERIFIED: "the latest backup with the highest verification level",
-    OLDEST: "the oldest backup, kept until the retention period is fully covered",
+    OLDEST: "the oldest backup, which is kept until the backups span the full retention period",
     NOT_COPIED: "not stored in any other repository",
     UNCOMPARED: "not yet compared with a later backup",
     READABLE: "later backups are missing a key or a file",

@@ -65,29 +65,29 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
     newest = max(member.revision for member in serving)
     first = _all_hosts_first(facts)
     stop_them = (
-        f"run `{_vote_here(facts)}` on each of the other hosts, which stops etcd there and prints a --seen option. "
-        "Then rerun your command here with the --seen option from each host"
+        f"run `{_vote_here(facts)}` on each of the other hosts. This stops etcd and prints a --seen option. Then "
+        "rerun your command on this host with all of those --seen options"
     )
     if newest == FIRST_REVISION < facts.source.revision:
         raise errors.ClusterHealthy(
             f"etcd is running again on {', '.join(names)}, but it has less data than the recovery source",
             where=url,
-            why="that cluster has never stored a key: etcd created it after the disks of these hosts were wiped",
+            why="the running cluster is empty because etcd created it after the disks of these hosts were wiped",
             next_step=f"{first}{stop_them}",
         )
     why = "etcd on these hosts is serving requests that require quorum"
     if 0 < newest < facts.source.revision:
         why += (
-            f"; however, it is at revision {newest} instead of {facts.source.revision}, so either its data was wiped "
-            "or one of the two was restored from a backup"
+            f"; however, etcd is at revision {newest} and the recovery source is at revision {facts.source.revision}. "
+            "Either the running cluster was wiped, or the cluster or the source was restored from a backup"
         )
     founder = options(
         "--founder", sorted(hex_id(member.id) for member in serving[0].lists)[:1] if facts.voter.founder else []
     )
     join = suggest(OWN, "sudo backstay recover --join {}{}", url, founder)
     ways = (
-        f"(1) To keep that cluster's data, join this host to it: `{join}`. (2) To replace the data on all hosts and "
-        f"lose the writes that exist only there, first {stop_them}"
+        f"(1) To keep the data in the running cluster, join this host to it: `{join}`. (2) To replace the data on all "
+        f"hosts and lose any writes that exist only in the running cluster, first {stop_them}"
     )
     if all(_is_in_own_cluster(facts, member) for member in serving):
         ways += (
@@ -116,11 +116,12 @@ def _refuse_running(facts: RecoverFacts) -> None:
         raise errors.MembersRunning(
             f"members of the old cluster are still running: {names}",
             where=join_url_of(facts.running[0]),
-            next_step=f"{_all_hosts_first(facts)}run `{_vote_here(facts)}` first on each host that has lost its data, "
-            "then on each of the running members. This stops etcd and prints a --seen option. Rerun your command "
-            "here with all of these options, so that backstay can check whether another host has newer data. If you "
-            f"cannot stop etcd on those hosts, skip them with `{fragment('--cluster-name {}', facts.cluster_name)}`; "
-            "any writes that exist only there will be lost",
+            next_step=f"{_all_hosts_first(facts)}run `{_vote_here(facts)}` on the other hosts, starting with those "
+            "that have lost their data and ending with the running members. The command stops etcd and prints a "
+            "--seen option. Rerun your command here with all of these options, so that backstay can check whether "
+            "another host has newer data. If you cannot stop etcd on the other hosts, skip them with "
+            f"`{fragment('--cluster-name {}', facts.cluster_name)}`. Any writes that exist only on those hosts will "
+            "then be lost",
         )
 
 
@@ -190,13 +191,13 @@ def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]
     clocks = ""
     if any(given.host in missing and given.at <= facts.voter.voted_at for given in facts.votes):
         clocks = advice(
-            ". A --seen line with an old timestamp is rejected, so if a host's clock is or was wrong, first run "
-            "`sudo backstay recover --look` here and pass its output to the other hosts with --seen. The lines that "
-            "they print will then have a later timestamp"
+            ". backstay rejects a --seen line whose timestamp is too old. If the clock on any host has been wrong, "
+            "first run `sudo backstay recover --look` on this host and pass its output to the other hosts with "
+            "--seen. Those hosts will then print lines with a later timestamp"
         )
     return (
-        f"run `{vote}` on {', '.join(missing)}{enough}, then rerun the recovery on this host with the --seen option "
-        f"printed there; if a host is permanently lost, add {options('--gone', missing).strip()}{clocks}"
+        f"run `{vote}` on {', '.join(missing)}{enough}. Then rerun the recovery on this host with each --seen option "
+        f"that was printed. If a host is permanently lost, add {options('--gone', missing).strip()}{clocks}"
     )
 
 
@@ -227,7 +228,7 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
     if (other := _newer_member(state, Request(source=source, is_named=facts.choice.is_named))) is not None:
         instead = f"{_all_hosts_first(facts)}create the new cluster on {other.name} instead. To do that, {_vote_for(other.name)}"
         if source.log is None and other.data is Data.WHOLE and has_log_of(state.members[0], other):
-            instead = "this host also has the newer data: to recover it, omit --from and --at"
+            instead = "this host also has the newer data; to recover that data, omit --from and --at"
         return errors.DirectoryOutdone(
             f"the data on {other.name} is newer than the recovery source",
             where=other.name,

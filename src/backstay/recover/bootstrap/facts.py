@@ -299,7 +299,8 @@ def _describe_cluster(health: Maybe[EndpointHealth | None], old: OldCluster) -> 
     why_healthy = _describe_health(health)
     if why_healthy and old.was_emptied:
         why_healthy += (
-            "; however, etcd created this cluster after the disk was wiped, so it has less history than the snapshot"
+            "; however, etcd created this cluster after the disk was wiped, so its revision history is shorter than "
+            "the snapshot's"
         )
     return why_healthy
 
@@ -344,9 +345,9 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
         where=found.etcd.endpoint,
         why="; but ".join(filter(None, (_describe_health(health), choice.why_not_newest))),
         next_step=advice(
-            "to restore different data, specify it with --from or --at. To accept a data loss and keep the current "
-            "data, take a backup, then release the hold (deletion protection) on the older backup that `backstay "
-            "status` reports"
+            "to restore different data, specify the source with --from or --at. To keep the current data and "
+            "acknowledge a data loss, take a new backup. Then run `backstay status` to find the older backup that is "
+            "protected by a hold, and release the hold"
         )
         + (". To include the encrypted backups in the comparison, add --identity" if choice.needs_key else ""),
     )
@@ -377,8 +378,8 @@ def _refuse_running(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
         next_step="no data has been lost, so no recovery is needed; to restore older data, specify a backup with --from FILE"
         if healthy
         else advice(
-            "{}unless `sudo backstay doctor` suggests a better fix, stop the control plane on this host with `{}`, "
-            "then rerun the recovery. If other hosts have lost their data, run that command on them first",
+            "{}run `sudo backstay doctor` to check for a simpler fix. If there is none, stop the control plane with "
+            "`{}`, first on any other hosts that have lost their data and then on this host. Then rerun the recovery",
             all_hosts_first(stored(found.data_directory).members),
             stand_by,
         ),

@@ -21,12 +21,12 @@ def refuse_later_writes(work: Work[RecoverPlan]) -> None:
     if not is_overtaken:
         return
     raise errors.RecoveryOvertaken(
-        "etcd's data has changed since the recovery was planned, so it was not replaced",
+        "the etcd data was not replaced because it has changed since the recovery was planned",
         where=str(plan.data_directory),
-        why="it contains writes that were not shown in the recovery plan",
+        why="etcd contains writes that were not shown in the recovery plan",
         next_step=advice(
-            "cancel this recovery with `sudo backstay recover --rollback`, which keeps these writes, then start a "
-            "new recovery if you still need one"
+            "to keep these writes, cancel this recovery with `sudo backstay recover --rollback`. Then start a new "
+            "recovery if you still need one"
         ),
     )
 

@@ -440,7 +440,7 @@ def _steps(
             )
         )
     elif is_drilled:
-        what = f"check that the data is identical to the data that {program.title} served in an earlier restore test"
+        what = f"check that the data matches an earlier restore test with {program.title}"
         steps.append(PlannedStep("prove", what, _RENAME_SECONDS))
     else:
         what = f"start {program.title} on a copy of the data, using private ports, and compare the revision, HashKV and keys"
@@ -516,8 +516,9 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
     has_api_server = any(component.name == API_SERVER for component in facts.components)
     if facts.source.kubernetes_prefix and facts.other_api_servers:
         notices.append(
-            f"backstay will not stop the kube-apiserver on this host (process {facts.other_api_servers[0]}): if it "
-            "uses this etcd, stop it and the API servers on other hosts first, and restart them afterwards"
+            f"backstay will not stop the kube-apiserver on this host (process {facts.other_api_servers[0]}). If that "
+            "API server uses this etcd, stop the API servers on all hosts before the recovery and restart them "
+            "afterwards"
         )
     elif is_by_hand and facts.source.kubernetes_prefix and not has_api_server:
         notices.append(
@@ -539,9 +540,7 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
     if is_by_hand and facts.choice.is_named and facts.other_directories:
         listed = ", ".join(map(str, facts.other_directories))
         notices.append(
-            Routine(
-                f"this recovery does not use these other data directories, which were found next to etcd's: {listed}"
-            )
+            Routine(f"other data directories were found next to the etcd data directory and will not be used: {listed}")
         )
     notices += restore.notices
     return notices
@@ -551,24 +550,24 @@ def _of_others(facts: RecoverFacts, gone: tuple[str, ...]) -> Iterator[str]:
     names = ", ".join(name_of(member) for member in facts.old.joining)
     if expected := ", ".join(name_of(member) for member in facts.old.joining if name_of(member) not in gone):
         yield Routine(
-            f"the new cluster will have only one member, so it depends on this host's disk until {expected} have "
-            "joined; the join command is shown at the end of the report"
+            f"the new cluster will have only one member, so it cannot survive a disk failure until {expected} have "
+            "joined. The join command is shown at the end of the report"
         )
     source = source_of(facts)
     compared, voters = count_compared_logs(state_of(facts), source)
     if facts.adopts_log and not overlaps_every_majority(compared, voters, source):
         yield advice(
             "only {} of {} members were compared, so any writes that exist only on the other members will be lost. "
-            "To include them, run `backstay recover --look` on each host whose disk is intact, and pass each line "
-            "that it prints to this command with --seen",
+            "To compare the other members, run `backstay recover --look` on each host whose disk is intact. Then "
+            "pass each line of output to this command with --seen",
             compared,
             voters,
         )
     if facts.running:
         running = ", ".join(member.name for member in facts.running)
         yield (
-            "these members are still running and will be removed from the cluster, losing all their writes since the "
-            f"snapshot: {running}"
+            "these running members will be removed from the cluster, and all writes that they received after the "
+            f"snapshot will be lost: {running}"
         )
     if facts.cluster.fence is None:
         why = "the old cluster ID was not found in any WAL"
@@ -577,8 +576,8 @@ def _of_others(facts: RecoverFacts, gone: tuple[str, ...]) -> Iterator[str]:
                 f"etcd {facts.etcd.version or '(version unknown)'} does not ignore messages addressed to other members"
             )
         yield (
-            f"never start etcd with the old data on {names}, because it would not detect that it has been removed "
-            f"from the cluster ({why})"
+            f"never start etcd with the old data on {names}, because the old member would not detect its removal from "
+            f"the cluster ({why})"
         )
 
 

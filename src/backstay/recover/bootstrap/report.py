@@ -190,7 +190,8 @@ def _left_by_killed_commands(plan: RecoverPlan) -> list[str]:
     own = staging_beside(plan.data_target, plan.id)
     left = sorted(set(file_status.glob(own.parent, own.name.replace(plan.id, "*T*Z"))) - {own})
     return [
-        f"an earlier recovery left an unencrypted copy of its source; delete it once the cluster is healthy: {path}"
+        "an earlier recovery left an unencrypted copy of its source data, which you should delete once the cluster "
+        f"is healthy: {path}"
         for path in left
     ]
 
@@ -203,7 +204,8 @@ def _loss(plan: RecoverPlan, why_incomplete: str, unpacking: Unpacking | None) -
         return unknown("the old data has no WAL", first.kept)  # an etcd that found no data leaves an empty database
     if plan.is_built:
         return unknown(
-            "the old data was missing or belonged to an empty cluster when the recovery was planned", first.kept
+            "when the recovery was planned, the old data directory was missing or contained an empty cluster",
+            first.kept,
         )
     if plan.rolled_with is not None or plan.local.reads_log_of(plan.own) or plan.snapshot == plan.own.database:
         # The source has everything that can be read in the old data, so a comparison would show nothing.

@@ -51,8 +51,8 @@ def foreign_lease_notices(keys: Sequence[str], *, is_complete: bool) -> Iterator
     """The warning for an etcd that Kubernetes shares with other programs. `keys` are the keys of theirs that have leases."""
     if keys and not is_complete:
         yield (
-            f"keeps all leases because this is Kubernetes data. The leases also cover {counted(len(keys), 'key')} "
-            f"from other applications ({list_keys(keys, len(keys))}). If these keys are locks, they will return to "
-            "their previous owners, so stop those applications first and restart them only after the locks have "
+            "keeps all leases because the data belongs to Kubernetes. Other applications have attached "
+            f"{counted(len(keys), 'key')} to leases ({list_keys(keys, len(keys))}). Any locks among these keys will "
+            "revert to their previous owners, so stop those applications first and restart them after the locks have "
             "expired"
         )

@@ -79,9 +79,9 @@ def plan(reset: Reset) -> RestoreProcedure:
         )
     if present and not reset.has_own_log:
         notes.append(
-            f"only missing files are copied from the backup to {controller.data_dir}/manifests, and existing files "
-            "are kept. If an object has been removed from an existing file, k0s will therefore delete that object "
-            "again after the restore"
+            f"backstay copies only missing files from the backup to {controller.data_dir}/manifests and does not "
+            "overwrite existing files. If an object has been removed from one of the existing files, k0s will delete "
+            "that object again after the restore"
         )
 
     def is_wanted(name: str) -> bool:
@@ -102,9 +102,8 @@ def plan(reset: Reset) -> RestoreProcedure:
         ) or _DEFAULT_SETTINGS
         if b"peerAddress" in settings:
             notes.append(
-                "the k0s.yaml in the archive comes from the backup and contains the old host's addresses; if this "
-                f"host has a different address, create {controller.configuration} for it first, then rerun this "
-                "command"
+                "the k0s.yaml in the archive contains the addresses of the backed-up host. If this host has a "
+                f"different address, create {controller.configuration} with the new address, then rerun this command"
             )
 
     def write(snapshot: Path, disk: Disk) -> None:
@@ -167,8 +166,8 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
         Step(
             where=there,
             command=leave,
-            what="run this only if `sudo k0s etcd member-list` on that controller still lists this host (after a "
-            "restore, it does not)",
+            what="run this command only if `sudo k0s etcd member-list` on that controller still lists this host. "
+            "After a restore, this host is no longer listed",
         ),
         Step(where=there, command=token, what=f"save the output on this host as {_TOKEN_FILE}"),
     ]
@@ -177,7 +176,7 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
             Step(
                 where="here",
                 command=move_aside_command(data),
-                what="moves the old data aside, because a controller with existing data does not join",
+                what="moves the old data aside, because a controller that already has data will not join the cluster",
             )
         )
     steps += [

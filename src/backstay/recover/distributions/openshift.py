@@ -56,7 +56,8 @@ def plan(reset: Reset) -> RestoreProcedure:
     companions = _resources(reset.companions_of_host()) if reset.has_own_log else {}
     if companions:
         notes.append(
-            "the data is newer than the backup, so the archive uses the current static pod resources from this host"
+            "the archive uses this host's current static pod resources, because the data being restored is newer "
+            "than the backup"
         )
     companions = companions or _resources(reset.companions)
     own_archive = None if companions else _archive_beside(reset.source)
@@ -95,21 +96,24 @@ def _steps(nodes: Sequence[Node], folder: Path) -> Iterator[Step]:
     yield Step(
         where=first,
         command=suggest(ROUTINE, template, _OLD_DATA, move_aside_command(_OLD_DATA), folder),
-        what="moves aside any data left by an earlier restore, then restores the backup. If the cluster has only "
-        "lost quorum and a host still has intact data, run quorum-restore.sh instead on the host with the highest "
-        "Raft index",
+        what="moves aside any data left by an earlier restore, then restores the backup. If the cluster has lost "
+        "quorum but a host still has intact data, do not run this command. Instead, run quorum-restore.sh on the "
+        "host with the highest Raft index",
     )
     yield Step(
         where=first,
         command=suggest(ROUTINE, _PATCH, _OVERRIDE % '{"useUnsupportedUnsafeNonHANonProductionUnstableEtcd":true}'),
-        what="run once the API server responds; on two-node clusters with fencing, skip this command and the last one",
+        what="run this command once the API server responds. On a two-node cluster with fencing, skip both this "
+        "command and the final command",
     )
     yield Step(
         where=first,
         command=suggest(READ_ONLY, "oc adm wait-for-stable-cluster"),
         what="waits until all members have rejoined",
     )
-    why = "removes the override; then approve any pending certificate requests (oc get csr)"
+    why = (
+        "removes the override. Afterwards, approve any pending certificate signing requests (list them with oc get csr)"
+    )
     yield Step(where=first, command=suggest(ROUTINE, _PATCH, _OVERRIDE % "null"), what=why)
 
 

@@ -105,8 +105,8 @@ class Reset:
         paths = (file.listed.path for file in self.companions if file.listed.kind == ENCRYPTION)
         return [
             advice(
-                "the API server requires {}, which is missing on this host: before starting it, extract the file "
-                "from the backup with `backstay restore REPO --companions DIR`",
+                "the API server requires {}, which is missing on this host. Before you start the API server, extract "
+                "the file from the backup with `backstay restore REPO --companions DIR`",
                 path,
             )
             for path in paths

@@ -60,8 +60,8 @@ def plan(reset: Reset) -> RestoreProcedure:
         saved = b""  # `token rotate` may have replaced it since the backup
     editable = [path for path in server.joined_in if _has_server_line(reset.files, path)]
     notes += [
-        f"the cluster reset does not start while `server` is set, so remove that setting from {path} first and add it "
-        "back after the other servers have joined"
+        f"the cluster cannot be reset while `server` is set. Remove that setting from {path} first, and add it back "
+        "after the other servers have joined"
         for path in server.joined_in
         if path not in editable
     ]
@@ -75,8 +75,8 @@ def plan(reset: Reset) -> RestoreProcedure:
     elif not own and _TOKENS.isdisjoint(server.settings.keys() - _of_unit(server)):
         token = fragment(" --token=TOKEN")
         notes.append(
-            "TOKEN is the content of a server's `server/token` file at the time of the backup; the reset needs it to "
-            "decrypt the cluster's certificates"
+            "TOKEN is the value that was in the `server/token` file when the backup was taken. The reset uses this "
+            "token to decrypt the cluster's certificates"
         )
 
     def write(snapshot: Path, disk: Disk) -> None:
@@ -180,8 +180,8 @@ def _steps(reset: Reset, server: Server, file: Path, token: Command) -> Iterator
         yield Step(where=name, command=join, what="sets `server:` and prints the next commands")
     for path in server.joined_in:
         why = (
-            "run this after the other servers have joined, because without `server:`, etcd would create an empty "
-            "cluster if the disk were ever wiped"
+            "run this command after the other servers have joined. Without the `server:` setting, etcd would create "
+            "an empty cluster if this disk were ever wiped"
         )
         yield Step(where=first, command=suggest(ROUTINE, _PUT_BACK, path), what=why)
 

@@ -8,8 +8,8 @@ from backstay.recover.distributions.procedure import Reset, RestoreProcedure, St
 
 _HERE = "your machine"
 _NOTES = (
-    "existing nodes keep their machine configuration; a new node first needs the old cluster's machine "
-    "configuration, which contains the keys",
+    "existing nodes keep their machine configuration. On a new node, first apply the machine configuration from the "
+    "old cluster, because it contains the cluster's keys",
 )
 
 
@@ -29,7 +29,7 @@ def _steps(reset: Reset, file: Path) -> Iterator[Step]:
     for command, what in (
         (
             suggest(READ_ONLY, "talosctl -n {} service etcd", everybody),
-            "confirm that quorum is lost and that no host is merely powered off",
+            "confirm that the cluster has lost quorum, and check whether any host is just powered off",
         ),
         (
             suggest(READ_ONLY, "talosctl -n {} get machinetype", everybody),
@@ -44,7 +44,8 @@ def _steps(reset: Reset, file: Path) -> Iterator[Step]:
         ),
         (
             suggest(READ_ONLY, "talosctl -n {} get volumestatus ETCD", everybody),
-            "in the next command, use EPHEMERAL,ETCD for LABELS if the volume type is `partition`, and EPHEMERAL otherwise",
+            "in the next command, replace LABELS with EPHEMERAL,ETCD if the volume type is `partition`. Otherwise, "
+            "replace it with EPHEMERAL",
         ),
         (
             suggest(

@@ -39,8 +39,7 @@ def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
     except (OSError, ValueError, errors.TargetUnwritable) as problem:  # a link may lead to a read-only place
         return {
             "notes": [
-                "could not add the setting that prevents etcd from creating a new, empty cluster if this host's data "
-                f"is deleted: {problem}"
+                f"could not configure etcd to refuse to start a new, empty cluster after its data is deleted: {problem}"
             ]
         }
     return {"notes": []}

@@ -69,8 +69,9 @@ def check_client_access(
         if not why:
             return ClientAccess()
     redirect = (
-        f"point {urlsplit(endpoint).netloc} to {_joined(advertised, port)} in your load balancer, DNS or virtual IP: "
-        f"nodes and users connect to that address, but it does not reach the recovered cluster ({why})"
+        f"update your load balancer, DNS or virtual IP so that {urlsplit(endpoint).netloc} points to "
+        f"{_joined(advertised, port)}. Nodes and users connect to the first address, which does not currently reach "
+        f"the recovered cluster ({why})"
     )
     return ClientAccess(unrouted=endpoint, redirects=(redirect,))
 

@@ -165,8 +165,8 @@ def refuse_unmounted(etcd: Installation) -> None:
             why=etcd.stop_problem or "its data is not on a volume and will be deleted with the container",
             next_step=advice(
                 "first save the data with `sudo backstay snapshot save FILE`, or follow the instructions from `sudo "
-                "backstay doctor`. Then create a persistent container that mounts a host directory as its volume, "
-                "and recover that container"
+                "backstay doctor`. Then create a persistent container that stores its data in a host directory, and "
+                "run the recovery for that container"
             ),
         )
     if lost:
@@ -175,10 +175,10 @@ def refuse_unmounted(etcd: Installation) -> None:
         raise errors.InstallationUnclear(
             f"etcd would not find the restored data because the --{flag} directory is not on a mounted volume",
             where=str(etcd.manifest),
-            why=f"the directory ({path}) exists only inside the container and will be deleted with it",
+            why=f"the directory ({path}) exists only inside the container and will be lost when the container is removed",
             next_step=advice(
-                "edit this manifest to mount a volume at that directory or to correct --{}, then rerun the command; "
-                "`sudo backstay doctor` reports whether it can make this change for you",
+                "edit this manifest to mount a volume at that directory or to correct --{}, then rerun the command. "
+                "Run `sudo backstay doctor` to see whether the manifest can be fixed automatically",
                 flag,
             ),
         )
@@ -299,10 +299,10 @@ def _nothing_recoverable(discovery: EtcdHost) -> BackstayError:
         "no etcd was found on this host",
         details=f"searched {', '.join(discovery.looked_at)}",
         next_step=advice(
-            "if you run etcd or `backstay serve` manually, start it as usual, even with an empty directory, and "
-            "rerun the command. Otherwise, run the command on a control-plane host. To rebuild a lost host on this "
-            "machine, run `sudo backstay recover --from REPO --identity KEYFILE`, where REPO contains the lost "
-            "host's backups, and add --join if the cluster is already running. To restore only the data, use "
-            "`backstay snapshot restore FILE --data-dir DIR`"
+            "run the command on a control-plane host. If you run etcd or `backstay serve` manually, start the server "
+            "as usual (an empty data directory is fine) and rerun the command. To rebuild a lost host on this "
+            "machine, run `sudo backstay recover --from REPO --identity KEYFILE`, where REPO contains that host's "
+            "backups. Add --join if the cluster is already running. To restore only the data, use `backstay snapshot "
+            "restore FILE --data-dir DIR`"
         ),
     )

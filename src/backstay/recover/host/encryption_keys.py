@@ -67,8 +67,8 @@ def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
     notices = [f"the API server needs {added} to read this data, so {host.path} will be updated"]
     if host.text and new_write_keys(host.text, text):
         notices.append(
-            "the added key will also be used to encrypt new objects: it has the same name as the current key, so it "
-            "has to be listed first"
+            "the added key must be listed first because it has the same name as the current key. As a result, new "
+            "objects will also be encrypted with the added key"
         )
     return replace(plan, text=text, notices=tuple(notices))
 
@@ -83,8 +83,8 @@ def beside_cluster(plan: KeyPlan, host: HostKeys, newest: Mapping[str, KeyValue]
     """Like `beside_peers`, if only the `newest` value of each resource tells about the other API servers."""
     if host.text and "secrets" not in newest:
         notice = (
-            "backstay cannot determine which encryption keys that cluster uses because it has no Secrets; check that "
-            f"{host.path} is identical on all hosts"
+            "the cluster does not contain any Secrets, so backstay cannot determine which encryption keys are in "
+            f"use; check that {host.path} is identical on all hosts"
         )
         plan = replace(plan, notices=(*plan.notices, notice))
     return _fitted(plan, host, partial(fit_to_values, newest=newest))
@@ -111,7 +111,10 @@ def _fitted(plan: KeyPlan, host: HostKeys, fit: Callable[[str], Fitted]) -> KeyP
     plan = replace(plan, unreadable=(*plan.unreadable, *map(_describe_conflict, conflicts)))
     if text == before:
         return plan
-    notice = f"another API server encrypts with a key that is missing from {host.path}, so backstay will add it"
+    notice = (
+        f"another API server uses an encryption key that is missing from {host.path}, so backstay will add the key to "
+        "that file"
+    )
     if first := ", ".join(map(str, new_write_keys(before, text))):
         notice = (
             f"{first} will be listed first in {host.path}, because the other API servers might otherwise be unable to "
@@ -161,9 +164,9 @@ def unreadable_error(unreadable: Sequence[str]) -> errors.BackstayError:
         "the API server would be unable to read this data, so nothing was stopped",
         why="\n".join(unreadable),
         next_step=advice(
-            "give all API servers the same EncryptionConfiguration containing that key, or choose a different "
-            "source. If a backup contains the key, add --identity; `backstay restore REPO --companions DIR` extracts "
-            "its files. To continue without the key, add --skip-preflight"
+            "add that key to the EncryptionConfiguration and use the same file on all API servers, or choose a "
+            "different source. If a backup contains the key, add --identity. You can extract the files in a backup "
+            "with `backstay restore REPO --companions DIR`. To continue without the key, add --skip-preflight"
         ),
     )
 
@@ -189,8 +192,8 @@ def _is_valid(text: str) -> bool:
 
 def _describe_conflict(conflict: Conflict) -> str:
     return (
-        f"new {conflict.resource} written by the other hosts: this host encrypts with {conflict.own}, but they use "
-        f"{conflict.theirs}"
+        f"new {conflict.resource} written by the other hosts, which encrypt with {conflict.theirs} while this host "
+        f"uses {conflict.own}"
     )
 
 

@@ -41,7 +41,7 @@ def refuse_intact_data(etcd: Installation, host: Host) -> None:
     """Raise `InstallationUnclear` at the first sign."""
     for where, (why, remedy) in _signs(etcd, host):
         raise errors.InstallationUnclear(
-            "cannot determine the condition of the etcd data: it may be intact, but inaccessible to etcd",
+            "cannot check the etcd data, which may be intact even though etcd cannot access it",
             where=str(where),
             why=why,
             next_step=f"{remedy}, or add --skip-preflight",
@@ -89,7 +89,8 @@ def _signs(etcd: Installation, host: Host) -> Iterator[tuple[Path, Obstacle]]:
         yield (
             data_dir,
             Obstacle(
-                "a disk containing an operating system is mounted on this directory", "mount the etcd data disk instead"
+                "the disk that is mounted on this directory contains an operating system",
+                "mount the etcd data disk instead",
             ),
         )
     if log := newer_log(data_dir, etcd.wal_dir, host.silent_mounts()):

@@ -106,8 +106,8 @@ class HostEvidence:
             return f"etcd on {self.name} is not a new, unused cluster"
         if self.kept_keys:
             return (
-                f"{self.name} still has the same {self.kept_keys[0]} as the backup, so its other keys may have been "
-                "rotated intentionally"
+                f"{self.kept_keys[0]} on {self.name} still matches the backup, so the other keys on that host may "
+                "have been rotated intentionally"
             )
         if self.successors:
             return f"{self.successors[0]} shows that the saved CA has been replaced"
@@ -183,11 +183,11 @@ def earlier_lockout(host: Host, files: HostFiles, now: datetime) -> Lockout:
 def undecided_error(doubt: str) -> BackstayError:
     """Return the error for a plan whose question about the keys nobody has answered."""
     return errors.SourceUnclear(
-        "the CA or the service account signing key differs from the backup, so you must choose which to use",
+        "this host and the backup have different CAs or service account signing keys, so you must choose which keys to use",
         why=doubt,
-        next_step="rerun the command with `--pki restore` to restore the saved keys, so that the nodes and users of "
-        "the backed-up cluster can connect, or with `--pki keep` to keep the current keys, for example if they "
-        "replaced compromised ones",
+        next_step="rerun the command with `--pki restore` to restore the saved keys, which allows the nodes and "
+        "users of the backed-up cluster to connect. To keep the current keys instead, for example because the old "
+        "keys were compromised, use `--pki keep`",
     )
 
 
@@ -287,8 +287,8 @@ def _lost_flags(source: Reading, comparison: SourceComparison, saved: Files, fil
         return ()  # etcd was only emptied, so the operator has changed the flags
     command = (source.base or source).candidate.command_for_companions("saved-files")
     return (
-        "the new installation's flags were kept because it already uses the keys from the backup. These flags differ "
-        f"from the backup: {', '.join(flags)}. To extract the backed-up manifests, run `{command}`",
+        "the new installation already uses the keys from the backup, so its flags were not changed. These flags "
+        f"differ from the backup: {', '.join(flags)}. To extract the backed-up manifests, run `{command}`",
     )
 
 
@@ -319,10 +319,13 @@ def _without_saved_keys(source: Reading, member: LocalMember, *, needs_key: bool
         published = item.value if item is not None else b""
     if not member.has_other_authority(published):
         return ()
-    remedy = "restore that cluster's keys, certificates and kubeconfigs, which this source does not contain"
+    remedy = (
+        "restore the original cluster's keys, certificates and kubeconfigs separately, because this source does not "
+        "contain them"
+    )
     if needs_key:
         remedy = "add --identity with the private key that decrypts the saved keys"
     return (
-        "the CA on this host differs from the backed-up cluster's CA, so that cluster's nodes and users are locked "
-        f"out. To restore their access, {remedy}",
+        "the nodes and users of the backed-up cluster are locked out because this host has a different CA. To "
+        f"restore their access, {remedy}",
     )

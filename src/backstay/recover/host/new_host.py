@@ -125,14 +125,14 @@ def stage(companions: Sequence[CompanionFile], scratch: Path, host: Host, disk: 
     if distribution := distribution_name(found):
         raise errors.LayoutUnsupported(
             f"this is a {distribution} backup, which backstay cannot install on a new host",
-            next_step=f"add {fragment('--for {}', distribution)} on that host, so that backstay prepares the restore "
-            "using the keys and settings in the backup and prints the commands to run",
+            next_step=f"add {fragment('--for {}', distribution)} on that host. backstay then prepares the restore "
+            "from the backed-up keys and settings, and prints the commands to run",
         )
     etcd = found.chosen
     if etcd is None or etcd.data_dir is None:
         raise errors.CompanionsMissing(
-            "this host has no control plane, and the backup does not contain the manifests and certificates needed "
-            "to install one",
+            "cannot install a control plane on this host because the backup does not contain the required manifests "
+            "and certificates",
             next_step=advice(
                 "if you run etcd or `backstay serve` manually, start it as usual, even with an empty directory. For "
                 "Kubernetes, copy /etc/kubernetes to this host from another backup, or from the old host's disk if "
@@ -185,7 +185,8 @@ def obstacles(host: Host, etcd: Installation) -> Iterator[Obstacle]:
         )
     if etcd.manifest is None:
         yield Obstacle(
-            f"etcd ran as {etcd.unit or etcd.kind.value}, but backstay can only start static pods on a new host",
+            f"on the old host, etcd ran as {etcd.unit or etcd.kind.value}, but backstay can set up etcd on a new host "
+            "only as a static pod",
             advice(
                 "install etcd the same way as before; `backstay restore REPO --companions DIR` extracts its "
                 "configuration and certificates"
@@ -203,8 +204,8 @@ def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterato
         yield str(files.relocation)
     if replaced := [file.path for file in files.to_install() if file.replaces]:
         yield (
-            "these files will be replaced from the backup, and the originals saved next to the recovery journal: "
-            f"{', '.join(replaced)}"
+            "these files will be replaced with their backed-up versions, and the originals will be saved next to the "
+            f"recovery journal: {', '.join(replaced)}"
         )
     with contextlib.suppress(OSError, ValueError):
         name = files.read("/etc/hostname").strip().lower()

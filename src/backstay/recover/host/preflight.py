@@ -115,9 +115,9 @@ def _image_warnings(host: Host, state: ImageState) -> Iterator[str]:
     if state.is_collecting and state.disk is not None:
         yield (
             f"{state.disk.mount_point} is nearly full ({size_text(state.disk.available)} of "
-            f"{size_text(state.disk.total)} free), so the kubelet is garbage-collecting unused images and may delete "
-            "the control-plane images while their pods are stopped. If this host cannot pull them again, free up "
-            "disk space first"
+            f"{size_text(state.disk.total)} free), so the kubelet is deleting unused images. It may delete the "
+            "control-plane images while the control plane is stopped. If this host cannot pull those images again, "
+            "free up disk space first"
         )
 
 
@@ -228,8 +228,8 @@ def _dangerous_flags(etcd: Installation) -> Iterator[Obstacle]:
     if etcd_flags.is_on(etcd.flags, "force-new-cluster"):
         place = "etcd's command line" if etcd.start_command else etcd.found_in
         yield Obstacle(
-            why="etcd is configured with --force-new-cluster, so every start removes all other members and loses any "
-            "writes that exist only on them",
+            why="etcd is configured with --force-new-cluster, so it removes all other members every time it starts. "
+            "Any writes that exist only on those members are lost",
             remedy=f"remove --force-new-cluster from {place}",
         )
 

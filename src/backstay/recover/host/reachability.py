@@ -109,7 +109,7 @@ def refuse_unreachable(
     if obstacles and not skip:
         remedies = "; ".join(dict.fromkeys(remedy for _, remedy in obstacles))
         raise kind(
-            "the members would be unable to start or to reach each other, so they were not stopped",
+            "the members were not stopped because they would be unable to restart or to reach each other",
             why="; ".join(why for why, _ in obstacles),
             next_step=f"{remedies}; then rerun the command. To recover anyway, add --skip-preflight",
         )

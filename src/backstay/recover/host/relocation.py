@@ -62,8 +62,8 @@ class Relocation:
         return (
             f"point the load balancer or the control-plane DNS name to {self.address}",
             "if the workers connect to the address of a lost host, update that address in "
-            "/etc/kubernetes/kubelet.conf on each worker and in the kube-proxy, kubeadm-config and cluster-info "
-            "ConfigMaps",
+            "/etc/kubernetes/kubelet.conf on each worker. Also update the kube-proxy, kubeadm-config and "
+            "cluster-info ConfigMaps",
             f"if Node {self.name} is new, add the control-plane label and taint: {mark}",
             "delete the Node objects of the lost hosts",
         )

@@ -78,7 +78,8 @@ def printed_join_warnings(state: ClusterState, url: str) -> list[str]:
         return []
     why = "is serving requests" if own.serves else "has acknowledged writes that are missing from the healthy members"
     return [
-        f"etcd on this host {why}, and these steps will replace its data: first make sure that {url} has the correct data"
+        f"etcd on this host {why}. These steps will replace the data on this host, so first make sure that {url} has "
+        "the correct data"
     ]
 
 
@@ -90,7 +91,7 @@ def _other_data_warning(serving: Members) -> str:
     if not serving or serving[0].open_break:
         return ""
     return advice(
-        "the data served by etcd on {} differs from the data on this host. To keep that data instead, run `sudo "
+        "etcd on {} has different data from this host. To keep that data instead of this host's data, run `sudo "
         "backstay recover --join {}`",
         names_of(serving),
         join_url_of(serving[0]),

@@ -224,8 +224,8 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
     old = set(stored(host_facts.data_directory).ids.values())
     if founder and (left := [member for member in members if member.member_id in old]):
         raise errors.HostBound(
-            f"this host must not join the old cluster because it is waiting for {founder} to create a new one (set "
-            "with --stand-by)",
+            f"--stand-by was used to make this host wait for {founder} to create a new cluster, so it must not join "
+            "the old cluster",
             where=options.url,
             why=f"this URL points to the old cluster: a recovery assigns new member IDs, but member {left[0].name} "
             "still has its old ID",
@@ -278,8 +278,8 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
         raise errors.JoinRefused(
             f"the old member {replaced.name} must be removed from the cluster before this host can join",
             where=", ".join(replaced.peer_urls),
-            why="the cluster has only two voting members. Joining would stop the old member, leaving the other "
-            "without the quorum required to change the membership",
+            why="the cluster has only two voting members. The join would stop the old member, and the remaining "
+            "member cannot change the membership without a quorum",
             next_step=f"remove the old member while both members are running: `{_leave_command(replaced)}`; then "
             "retry the join",
         )
@@ -297,9 +297,9 @@ def _refuse_at_risk(
         raise errors.JoinRefused(
             f"another member is still joining the cluster: {candidate.name or candidate.peer_urls[0]}",
             where=candidate.peer_urls[0],
-            next_step="rerun this command after that member has joined (`backstay ctl member list` shows it as "
-            "started and not as a learner). If its join was interrupted, finish the join on its host. If its host is "
-            f"lost, remove the member by running `{_leave_command(candidate)}` on a healthy host",
+            next_step="wait until `backstay ctl member list` shows that member as started and no longer a learner, "
+            "then rerun this command. If the member's join was interrupted, finish the join on that host. If that "
+            f"host is lost, remove the member by running `{_leave_command(candidate)}` on a healthy host",
         )
     healths = [located[other.member_id] for other in others]
     silent = [

@@ -153,7 +153,8 @@ def _situation(facts: JoinFacts) -> str:
     name = facts.old.own.name
     if facts.why_healthy:
         return (
-            f"member {name} is healthy or has data that the cluster does not have, and this join will replace its data"
+            f"this join will replace the data of member {name}, which is either healthy or has data that is missing "
+            "from the cluster"
         )
     return f"the cluster is running without {name}"
 

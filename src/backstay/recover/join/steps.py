@@ -134,9 +134,9 @@ def _remove_if_different(work: Work[JoinPlan], membership: Membership, differenc
         why=f"the member has applied the entire Raft log, but {difference}. This can happen if etcd was previously "
         "started from a database file without its WAL",
         next_step=advice(
-            "do not use `--resume`, because new members cannot join this cluster, although the existing members "
-            "still have their data. Cancel this join with `sudo backstay recover --stand-by`. Then stop the clients, "
-            "save a snapshot from another member and recover all hosts from that snapshot"
+            "do not use `--resume`. The existing members still have their data, but new members cannot join this "
+            "cluster. Cancel this join with `sudo backstay recover --stand-by`. Then stop the clients, save a "
+            "snapshot from another member and recover all hosts from that snapshot"
         ),
     )
 

@@ -45,8 +45,8 @@ from backstay.verdict.verdicts import Conflict
 RUNNERS_UP = 4
 """The plan lists this many usable sources after the best one, and as many that were left out. Unreachable ones are all listed."""
 IF_NEVER_USED = (
-    "If (and only if) the cluster is new and has never stored a key, rename `member/` in each corrupt data directory "
-    "and restart etcd"
+    "If you are sure that the cluster is new and has never stored a key, rename `member/` in each corrupt data "
+    "directory and restart etcd"
 )
 """Ends the advice to bring a backup, because none exists if a power cut has interrupted etcd's first start.
 
@@ -407,7 +407,7 @@ def _nothing_found(comparison: SourceComparison) -> BackstayError:
     return errors.SourceNotFound(
         "no usable recovery source was found on this host",
         why="\n".join(reasons[: 2 * RUNNERS_UP])
-        or "there is no data directory, no repository in backstay.toml and no snapshot in the usual locations",
+        or "backstay did not find a data directory, a repository in backstay.toml or a snapshot in the usual locations",
         next_step=advice(
             "specify a snapshot file or a repository: `sudo backstay recover --from SOURCE`. If members on other "
             "hosts still have data, run `sudo backstay doctor` to check whether this host can join them. {}",
@@ -457,7 +457,7 @@ def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: Known
     numbers = f"keys missing from the result: {missing_keys(chosen.fingerprint, theirs)}"
     is_related = chosen.relation_to(comparison.states[other]) is not Relation.UNRELATED
     if is_related and (rewritten := differing_values(chosen.fingerprint, theirs)):
-        numbers += f"; possibly corrupt values (different content at the same revision): {rewritten}"
+        numbers += f"; values that differ at the same revision and may be corrupt: {rewritten}"
     problem = _short_problem(comparison, other)
     return f"has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
 
@@ -496,7 +496,7 @@ def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection
         elif backup.is_held:
             yield f"{backup.name} is on hold because it predates a data loss; {fate}"
         elif backup.is_before_gap:
-            yield f"{backup.name} has not been compared with a later backup to check for data loss; {fate}"
+            yield f"{backup.name} has not been compared with a later backup, so a data loss has not been ruled out; {fate}"
 
 
 def _last_states(comparison: SourceComparison, chosen: KnownState, command_for: CommandFor) -> Iterator[str]:

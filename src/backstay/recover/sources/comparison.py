@@ -23,7 +23,7 @@ from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import LOCKED, Reader, Reading, caught
 from backstay.sources.stored import StoredSource
 
-EMPTY = "it is an empty cluster that contains only the objects that a control plane creates automatically"
+EMPTY = "the cluster is empty except for the objects that Kubernetes creates automatically"
 NEEDS_KEY = "not checked because a private key is required"
 _WENT_BACK = "a recovery restored an earlier state"
 _REPLACED = "it was replaced by a recovery"

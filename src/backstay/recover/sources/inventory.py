@@ -124,7 +124,7 @@ def describe(source: Source, among: Iterable[Source]) -> str:
         if source.values is not None and all(other.values is not None for other in others):
             only = len(set(source.values).difference(*(other.values or () for other in others)))
             keys += (
-                f"; {only} unique to this source or with a different value"
+                f"; the other sources are missing {only} of them or have different values"
                 if only
                 else "; all of them are also in the other sources"
             )

@@ -39,7 +39,8 @@ def refuse_new_host(source: Path) -> None:
     )
     if (archive := max(found, default=None)) is not None:
         raise errors.CompanionsMissing(
-            "this host has no control plane, and backstay only installs one from the signed files in a repository",
+            "this host does not have a control plane, and backstay can install one only from signed files stored in "
+            "a repository",
             next_step=f"the certificates and manifests are in {archive}. Decrypt that tar file, check its contents "
             "and extract it to / as root, then rerun the command",
         )

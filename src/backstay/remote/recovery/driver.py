@@ -275,7 +275,7 @@ class Driver:
         for name, problem in self._hosts.unreachable.items():
             if name not in self._gone and name.rpartition("@")[2] not in self._gone:
                 problem.next_step += (
-                    f". If the host and its data are permanently lost (and only then), add{options('--gone', [name])}"
+                    f". If you are sure that the host and its data are permanently lost, add{options('--gone', [name])}"
                 )
                 raise problem
         if not self._request.skip_preflight and (skew := self._hosts.clock_problem()) is not None:
@@ -440,7 +440,7 @@ class Driver:
         if missing := [part.host for part in plan.hosts if part.host not in names and not self._is_gone(part)]:
             raise errors.MembersUnaccounted(
                 f"recovery {plan.id} also involves {', '.join(missing)}",
-                next_step=f"add them to --hosts, or, if they are permanently lost, add{options('--gone', missing)}",
+                next_step=f"add these hosts to --hosts. If they are permanently lost, add{options('--gone', missing)}",
             )
         self._parts = {names[part.host]: part for part in plan.hosts if part.host in names}
 

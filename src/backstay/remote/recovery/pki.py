@@ -183,7 +183,7 @@ def _later_pki(session: Session) -> SavedPki:
     directories = journal_directories(session.host)
     if not directories:
         raise errors.RecoveryAbsent(
-            "a change to this host's keys could not be rolled back because the host has not been part of a recovery",
+            "this host has not been part of a recovery, so it would be impossible to roll back a change to its keys",
             next_step="recover all hosts using --hosts, --at and --pki restore",
         )
     return SavedPki(session.host, directories[0], session.disk)

@@ -79,7 +79,7 @@ class PkiDecider:
     def _why_not_reinstalled(self, name: str, host: HostPki) -> str:
         member = next((member for member in self.state.members if member.host == name), None)
         if member is None:
-            return f"backstay cannot detect whether {name} was reinstalled because it does not run an etcd member"
+            return f"{name} does not run an etcd member, so backstay cannot detect whether that host was reinstalled"
         evidence = HostEvidence(
             name=member.name,
             saved_names=self.preview.saved_names,

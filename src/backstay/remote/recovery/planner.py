@@ -456,7 +456,7 @@ def _situation(members: Members, *, is_named: bool, is_reinstalled: bool) -> str
         return "no etcd member is serving requests"
     if is_named:
         return f"etcd is available on {serving}, and this recovery will replace its data"
-    return f"etcd is available on {serving}, but the complete data is not present on a majority of the members"
+    return f"etcd is available on {serving}, but fewer than a majority of the members have all of the data"
 
 
 def _holders_text(state: ClusterState, source: Source) -> str:

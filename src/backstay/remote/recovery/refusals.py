@@ -67,9 +67,9 @@ class Refusals:
                     if unread
                     else "",
                     next_step=advice(
-                        "to restore different data, specify it with --from or --at. To accept a data loss and keep "
-                        "the current data, take a backup, then release the hold (deletion protection) on the older "
-                        "backup that `backstay status` reports"
+                        "to restore different data, specify the source with --from or --at. To keep the current data "
+                        "and acknowledge a data loss, take a new backup. Then run `backstay status` to find the "
+                        "older backup that is protected by a hold, and release the hold"
                     ),
                 )
             case verdicts.Reconnect():
@@ -112,7 +112,8 @@ class Refusals:
             raise errors.HostsDiffer(f"two of the hosts are named {twice[0]}")
         if running := [one.name for one in seen.elsewhere if one.name in names and one.status is not Status.SILENT]:
             raise errors.HostsDiffer(
-                f"a host without etcd data uses the member name {running[0]}, but that member is still running on another host"
+                f"the member name {running[0]} is configured on a host that has no etcd data, but a member with that "
+                "name is still running on another host"
             )
         for member in seen.having(Role.MEMBER):
             if member.host in gone or member.name in gone:

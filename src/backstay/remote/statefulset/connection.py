@@ -38,9 +38,9 @@ _SELECTED_NODE = "volume.kubernetes.io/selected-node"
 _HOPELESS = ("ImagePullBackOff", "InvalidImageName", "CrashLoopBackOff")
 _START_ERRORS = (errors.ComponentStuck, errors.EndpointUnreachable, errors.MembershipStuck)
 _IF_NODE_IS_LOST = (
-    "start the node if possible. If it is permanently down, delete the Node or add the taint "
-    "node.kubernetes.io/out-of-service, so that the pod and any network volume move to another node. If (and only "
-    "if) the volume was lost with the node, also delete the PVC and the pod"
+    "start the node if possible. If the node is permanently down, delete the Node or add the taint "
+    "node.kubernetes.io/out-of-service, so that the pod and any network volume can move to another node. Delete the "
+    "PVC and the pod only if the volume was lost with the node"
 )
 _USE_A_FILE = "To use one of them, restore it to a file on this machine and specify that file with --from"
 
@@ -340,8 +340,8 @@ class _Connector:
             f"the Job for the volume of {name} did not start",
             where=job,
             why=why,
-            next_step=f"run `{events}` to find the cause. If the volume is permanently lost (and only then), delete "
-            "its PVC and pod so that the StatefulSet creates empty replacements",
+            next_step=f"run `{events}` to find the cause. If you are sure that the volume is permanently lost, delete "
+            "the PVC and the pod so that the StatefulSet creates empty replacements",
         )
 
     def _describe(self, name: str) -> PodDescription:

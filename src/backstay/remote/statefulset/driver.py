@@ -59,9 +59,7 @@ class StatefulSetDriver(Driver):
             plan = replace(plan, notices=(*plan.notices, *login_notices(first, self._set.container["image"])))
         if plan.source is None:
             return plan
-        notices = [
-            f"the backups in PVC {claim} were not read and may be newer" for claim in self._volumes.unread_claims
-        ]
+        notices = [f"PVC {claim} was not read and may contain newer backups" for claim in self._volumes.unread_claims]
         return replace(plan, notices=(*plan.notices, *notices), scaled=str(self._set))
 
     def plan_to_resume(self) -> ClusterPlan:
@@ -162,7 +160,7 @@ def login_notices(first_pod: str, image: str) -> list[str]:
     if "." in tag and version_numbers(tag) < _OLDEST_IMAGE:
         return []
     return [
-        f"the latest Bitnami startup script cannot start {first_pod} with existing data if an etcd password is set. "
+        f"if an etcd password is set, the latest Bitnami startup script cannot start {first_pod} with existing data. "
         'If that pod logs "Failed to enable etcd authentication", set the environment variable ETCDCTL_USER to '
         "root:PASSWORD on the pods, then continue with --resume"
     ]

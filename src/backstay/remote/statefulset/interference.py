@@ -59,14 +59,15 @@ def _deleting_hook(statefulset: StatefulSet) -> Iterator[Obstacle]:
 def _doubts(statefulset: StatefulSet, plan: ClusterPlan) -> Iterator[Obstacle]:
     if plan.replaces_serving and _pre_stop(statefulset):
         yield Obstacle(
-            why="the pods' preStop hook may remove their members or data, which would make a rollback impossible",
+            why="the preStop hook may remove etcd members or delete their data when the pods stop, which would make "
+            "a rollback impossible",
             remedy="save a snapshot of the running cluster",
         )
     following = int(statefulset.pod_names[-1].rpartition("-")[2]) + 1
     for claim in statefulset.left_claims(f"{statefulset.name}-{following}"):
         yield Obstacle(
-            why=f"PVC {claim} is left over from a higher replica count and was not compared",
-            remedy="scale the StatefulSet back up, unless that data is obsolete",
+            why=f"PVC {claim} was left behind when the StatefulSet was scaled down, and its data was not compared",
+            remedy="if you still need that data, scale the StatefulSet up to include the PVC",
         )
 
 
@@ -74,7 +75,7 @@ def _dangers(volumes: Volumes) -> Iterator[Obstacle]:
     if any(state.restores_itself for state in volumes.states.values()):
         yield Obstacle(
             why="ETCD_DISASTER_RECOVERY is enabled, so a pod deletes its data if it starts while the cluster has no quorum",
-            remedy="set only that environment variable to `no`, directly in the StatefulSet. Do not turn off "
+            remedy="edit the StatefulSet directly and set that environment variable to `no`. Do not turn off "
             "disasterRecovery.enabled in the chart, because Helm may then delete the PVC that holds the chart's "
             "snapshots",
         )

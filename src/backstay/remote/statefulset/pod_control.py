@@ -70,7 +70,7 @@ class PodControl:
             if self._set.read()["spec"]["replicas"]:
                 raise errors.ComponentStuck(
                     f"another client scaled {self._set} back up",
-                    next_step="pause the controller or tool that manages its replica count",
+                    next_step="pause the controller or tool that manages the StatefulSet's replica count",
                 )
             for pod in pods:
                 self._delete(pod)  # with OrderedReady, the controller would wait for broken pods
@@ -142,7 +142,7 @@ class PodControl:
             "ReadWriteMany" not in self._set.access_modes(one) for one in claims
         ):
             raise errors.ComponentStuck(
-                f"{name} was scheduled on {node}, but backstay's Job has its volume mounted on {self.nodes[name]}",
+                f"{name} was scheduled on {node}, but the pod's volume is mounted by a backstay Job on {self.nodes[name]}",
                 next_step="the data is not affected: this Job will exit, and the next Job will run on the pod's node",
             )
 

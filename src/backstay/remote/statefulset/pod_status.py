@@ -91,9 +91,9 @@ def _with_steps_by_hand(row: HostDiagnosis, volumes: Volumes, ready: str) -> Hos
     return replace(
         row,
         decision=advice(
-            "save a snapshot, and do not restart any other pod. Then replace this member: set updateStrategy to "
-            "OnDelete, set --initial-cluster-state=existing, run etcdctl member remove and member add in {}, and "
-            "delete only pod {}",
+            "save a snapshot, and do not restart any other pod. To replace this member, set updateStrategy to "
+            "OnDelete and set --initial-cluster-state=existing. Then run etcdctl member remove and etcdctl member "
+            "add in {}. Finally, delete only pod {}",
             ready,
             row.host,
         ),

@@ -145,8 +145,8 @@ class Replacement:
             if logged := control.last_error(self._pod):
                 add_last_error(problem, logged)
             problem.next_step = (
-                "the other members are still healthy. Rerun the command to keep waiting if the member is still "
-                "replicating, which can take minutes for a large database"
+                "the other members are still healthy. Replicating a large database can take several minutes, so if "
+                "the member is still catching up, rerun the command to keep waiting"
             )
             raise
 

@@ -21,7 +21,8 @@ def without_pods(target: Target, statefulset: StatefulSet) -> ClusterDiagnosis:
     diagnosis = ClusterDiagnosis(
         cause=ETCD_NOT_RUNNING.code,
         sentence=f"{statefulset} has no replicas",
-        decision="scale it up to the number of etcd members. It has no PVCs, so its pods may start without data",
+        decision="scale the StatefulSet up to the number of etcd members. It does not have any PVCs, so the pods may "
+        "start without data",
         severity=Severity.ERROR,
         hosts=(),
     )
@@ -70,7 +71,7 @@ def _with_left_claims(diagnosis: ClusterDiagnosis, target: Target, statefulset: 
     if claimed <= len(rows):
         return diagnosis
     task = advice(
-        "PVCs exist for {} pods. Unless their members were removed, scale it back up first; otherwise, {}",
+        "PVCs exist for {} pods. If the missing pods are still etcd members, scale the StatefulSet up first. Otherwise, {}",
         claimed,
         diagnosis.decision or f"run `{diagnosis.next_command}`",
     )

@@ -57,7 +57,8 @@ def refuse_random_level(label: str, name: str) -> None:
     if _WITH_CATEGORIES.fullmatch(label):
         raise errors.LayoutUnsupported(
             f"backstay did not mount the volume of {name} in a Job because etcd would lose access to it",
-            why="the node uses SELinux and the pod has no fixed SELinux level, so all files would be relabelled for the Job",
+            why="the node uses SELinux and the pod does not have a fixed SELinux level, so mounting the volume in a "
+            "Job would relabel all of its files",
             next_step="set an SELinux level for the etcd container in the StatefulSet "
             "(securityContext.seLinuxOptions.level, for example s0:c123,c456). Let Kubernetes recreate the pods one "
             "at a time, then rerun the command",

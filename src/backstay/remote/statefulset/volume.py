@@ -136,7 +136,9 @@ def _volume_of(etcd: Installation, flag: str, pod: PodDescription) -> str:
     directory = PurePosixPath(etcd.flags.get(flag, ""))
     volumes = [volume for volume in (*pod.volumes, *pod.host_paths) if directory.is_relative_to(volume)]
     if not volumes:
-        raise _unsupported(f"--{flag} is not on one of this pod's PVCs: {etcd.flags.get(flag, 'it is not set')}")
+        raise _unsupported(
+            f"--{flag} does not point to a directory on one of this pod's PVCs ({etcd.flags.get(flag, 'it is not set')})"
+        )
     return max(volumes, key=len)
 
 

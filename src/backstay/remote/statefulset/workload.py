@@ -73,7 +73,7 @@ class StatefulSet:
         if not self.replicas:
             raise errors.InstallationUnclear(
                 f"{self} has no replicas, so the number of etcd members is unknown",
-                next_step=f"scale it back up, or set the annotation {REPLICAS} to the number of members",
+                next_step=f"scale the StatefulSet up again, or set the annotation {REPLICAS} to the number of members",
             )
         return tuple(map(self._pod_name, range(self.replicas)))
 

@@ -68,7 +68,7 @@ class MomentReader(PointReader):
         if self.manifest.is_state_only:  # the history was deleted after `window` had been read
             raise errors.PointNotFound(
                 f"the changes after backup {window.point.id} can no longer be restored",
-                why="the change history for this backup has just been deleted",
+                why="the archived changes that follow this backup have just been deleted",
             )
         self._archived, self._stored = window, stored
         self._later: list[RunReader] | None = None

@@ -28,8 +28,8 @@ def key_needed(repository: Repository, locked: Manifest, purpose: str, *, at: st
     writer = repository.trust.writer(locked.writer)
     if writer is not None and writer.label and SystemClock().now() - locked.time < timedelta(days=1):
         why += escaped(
-            f"; it was taken by {writer.label}, and that host can read the backups that it took in the last day "
-            "without a private key"
+            f". The backup was taken on {writer.label}, which can read its own backups from the last 24 hours without "
+            "a private key"
         )
     without = f"; use `{fragment('--at {}', at)}` to read only the backups that this host can decrypt" if at else ""
     return errors.KeyUnavailable(

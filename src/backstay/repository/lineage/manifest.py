@@ -206,7 +206,8 @@ def require_cluster(name: str) -> str:
         better = re.sub(r"[^A-Za-z0-9._-]+", "-", name).strip("-._")[:63]
         raise errors.Usage(
             f"`{name[:100]}` is not a valid cluster name",
-            why="a name must begin with a letter or digit and contain at most 63 letters, digits, `.`, `_` and `-`",
+            why="a name must begin with a letter or digit and can be up to 63 characters long, using only letters, "
+            "digits, `.`, `_` and `-`",
             next_step=f"use the name {better}" if better else "",
         )
     return name
@@ -314,7 +315,7 @@ def _check_runs(manifest: Manifest) -> None:
     if manifest.change is not None:
         merged = [row.run for row in manifest.change.rows] if isinstance(manifest.change, Merge) else []
         if [run.name for run in manifest.runs] != merged or set(kinds) - {ObjectClass.MERGED}:
-            raise damaged(where, "the data files that it lists do not match the files that were merged")
+            raise damaged(where, "its list of data files does not match the files that were merged")
         if manifest.sealed or manifest.parent is not None:
             raise damaged(where, "it contains fields that are only valid for a backup")
         return

@@ -50,8 +50,9 @@ def require_tag(text: str) -> str:
     if not is_tag(text):
         raise errors.Usage(
             f"`{text}` is not a valid tag",
-            why="a tag must begin with a letter or `_` and contain at most 63 letters, digits, `.`, `_`, `+` and "
-            "`-`. It must not be `latest` or `before-delete`, or resemble a backup ID",
+            why="a tag must begin with a letter or `_` and can be up to 63 characters long, using only letters, "
+            "digits, `.`, `_`, `+` and `-`. The names `latest` and `before-delete` are reserved, as are names that "
+            "resemble a backup ID",
         )
     return text
 

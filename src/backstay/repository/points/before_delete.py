@@ -114,7 +114,7 @@ def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Ve
         step += f"; `{fragment('--at {}', states[1])}` is known to precede the deletion"
     return errors.PointNotFound(
         f"cannot determine when the deletion of `{name}` began",
-        why="backstay needs to find when the object entered the Terminating state, but cannot read these versions "
-        f"because they are encrypted or corrupt: {listed}",
+        why="backstay cannot determine when the object entered the Terminating state, because these versions are "
+        f"encrypted or corrupt: {listed}",
         next_step=step,
     )

@@ -164,7 +164,7 @@ def contents_of(point: PointReader, listing: Listing, identities: Sequence[AgeId
             continue
         file = listed.get(entry.key.decode("utf-8", "replace"))
         if file is None:
-            raise damaged(reference.name, "it contains a file that is not in its file list")
+            raise damaged(reference.name, "it contains a file that is missing from the file list")
         content = _opened(entry.value, identities, point) if listing.recipients else entry.value
         if len(content) != file.size or hashlib.sha256(content).hexdigest() != file.sha256:
             raise damaged(reference.name, f"`{file.path}` does not match its entry in the file list")

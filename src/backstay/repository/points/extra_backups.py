@@ -33,13 +33,13 @@ def extra_backup_warning(repository: Repository, point: Manifest) -> str:
     if not extra_backups(repository, [point]):
         return ""
     warning = (
-        f"{point.id} is an extra (unscheduled) backup. It may have been triggered by a deletion, in which case the "
-        "deleted data may be missing from it"
+        f"{point.id} is an extra (unscheduled) backup. If the backup was triggered by a deletion, it may not contain "
+        "the deleted data"
     )
     earlier = [other for other in read_catalogue(repository).of_cluster(point.cluster) if other.time < point.time]
     if not (regular := regular_backups(repository, earlier)):
         return warning
-    return f"{warning}; use `{fragment('--at {}', regular[-1].id)}` for the preceding scheduled or manual backup"
+    return f"{warning}; to use the preceding scheduled or manual backup instead, add `{fragment('--at {}', regular[-1].id)}`"
 
 
 def tagged_as_extra(repository: Repository) -> frozenset[str]:

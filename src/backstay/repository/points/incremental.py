@@ -43,7 +43,9 @@ class BaseRule:
         if not timedelta(0) <= now - memory.based_at < self.max_age:  # the age is negative if a clock was ahead
             return f"the last full backup was taken at {memory.based_at:%Y-%m-%d %H:%M} UTC"
         if sum(run.size for run in memory.chain) > self.max_ratio * memory.base.size:
-            return f"the changes since the last full backup exceed {self.max_ratio:g} times its size"
+            return (
+                f"the changes since the last full backup are more than {self.max_ratio:g} times the size of that backup"
+            )
         return ""
 
 

@@ -118,7 +118,11 @@ def prove_row(
         raise _unproven(runs, run, "it replaces data files of a type that cannot be merged")
     wanted, found = _follow(repository, lineage, runs), _follow(repository, lineage, [run])
     if _ends(wanted) != _ends(found):
-        raise _unproven(runs, run, "it begins or ends at a different revision or state")
+        raise _unproven(
+            runs,
+            run,
+            "the merged file does not have the same start and end revisions or checksums as the original files",
+        )
     expected = _digests(merge.merged(reader.records() for reader in wanted), floor)
     if expected != _digests((record for reader in found for record in reader.records()), floor):
         raise _unproven(runs, run, "its records differ")

@@ -124,8 +124,8 @@ def _require_opened(repository: Repository, unopened: frozenset[EpochId]) -> Non
         raise errors.KeyUnavailable(
             "the old keys were not revoked, because the new keys cannot decrypt the backups",
             where=repository.store.location,
-            why="to give the new keys access, backstay needs an existing private key that can decrypt all backups, "
-            "but none of the specified keys can do so",
+            why="none of the specified private keys can decrypt all backups, so backstay cannot give the new keys "
+            "access to them",
             next_step="add --identity FILE with a private key that can decrypt the backups",
         )
 

@@ -83,8 +83,8 @@ class Metrics:
 
     def _stated(self) -> Iterator[Metric]:
         meaning = (
-            "Always 1; the labels show whether the server is using the Rust extension (native) or pure Python, and "
-            "the reason."
+            "Whether the server uses the Rust extension (native) or pure Python. The labels give the implementation "
+            "and the reason, and the value is always 1."
         )
         labels = {"implementation": native.IMPLEMENTATION, "reason": native.absent or ""}
         yield _family("backstay_implementation", "gauge", meaning, [(labels, 1)])
@@ -106,8 +106,8 @@ class Metrics:
         )
         yield _family("etcd_server_healthchecks_total", "counter", "Total number of health checks performed.", checks)
         meaning = (
-            "Always 1; the labels show which gRPC transport is in use and the reason for any fallback from the "
-            "native transport."
+            "The gRPC transport in use. The labels give the transport and the reason for any fallback, and the value "
+            "is always 1."
         )
         yield _family("backstay_server_transport", "gauge", meaning, [(self._transport._asdict(), 1)])
         alarms = [({"alarm_type": alarm, "server_id": member}, 1) for alarm in self._statistics.alarms()]

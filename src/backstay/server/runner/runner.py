@@ -323,8 +323,8 @@ class StoreRunner:
                 checkpoint(store)
         except (BackstayError, FormatError) as problem:
             _log.warning(
-                "failed to update the database file (%s); if you run etcd 3.4 on this data directory, it will reject "
-                "recently set passwords",
+                "failed to update the database file (%s); if you run etcd 3.4 on this data directory, recently set "
+                "passwords will be rejected",
                 problem,
             )
 

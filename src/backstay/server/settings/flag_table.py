@@ -16,7 +16,7 @@ _NO_RAFT = "a single member does not use elections or heartbeats"
 _NO_BBOLT = "backstay does not use bbolt to write the database file"
 _NO_SERVICE = "a single member does not use discovery; set --name and --initial-advertise-peer-urls instead"
 _NO_V2 = "the v2 API was removed in etcd 3.6; use v3"
-_NO_PROXY = "use the etcd binary to run `etcd grpc-proxy start` between the clients and this server"
+_NO_PROXY = "run the etcd gRPC proxy (`etcd grpc-proxy start`) between the clients and this server"
 _NO_TRACING = "scrape /metrics, or log slow requests with --warning-unary-request-duration"
 _NO_ROTATION = "omit the flag and log to stderr, where journald or the container runtime handles rotation"
 _NO_TIMES = "use --warning-unary-request-duration to log slow requests instead"
@@ -49,7 +49,10 @@ _MEMBER = (
         "mount the dedicated disk at DATA-DIR/member/wal",
     ),
     Flag(
-        "snapshot-count", _NUMBER, str(SNAPSHOT_COUNT), "Number of writes after which a checkpoint truncates the WAL."
+        "snapshot-count",
+        _NUMBER,
+        str(SNAPSHOT_COUNT),
+        "Number of writes that triggers a checkpoint, which truncates the WAL.",
     ),
     Flag("heartbeat-interval", _NUMBER, "100", "Heartbeat interval in milliseconds.", _ACCEPTED, _NO_RAFT),
     Flag("election-timeout", _NUMBER, "1000", "Time in milliseconds by which leases are extended after a restart."),
@@ -164,7 +167,7 @@ _CLUSTERING = (
         "initial-cluster-token",
         _TEXT,
         "etcd-cluster",
-        "Token that distinguishes this cluster from others, used when creating a new database.",
+        "Unique token for this cluster. Used only when creating a new database.",
     ),
     Flag(
         "advertise-client-urls",
@@ -203,8 +206,7 @@ _CLUSTERING = (
         "auto-compaction-retention",
         _TEXT,
         "0",
-        "Amount of history that auto-compaction retains: a number of hours, a duration or a number of revisions (0 "
-        "to disable).",
+        "Amount of history that auto-compaction retains, given in hours, as a duration or in revisions (0 to disable).",
     ),
     Flag("auto-compaction-mode", _TEXT, "periodic", "Auto-compaction mode: periodic or revision."),
     Flag(

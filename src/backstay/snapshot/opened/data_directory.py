@@ -214,8 +214,8 @@ def _mismatch(log: Log, consistent_index: int, *, has_database: bool) -> str | N
     founding = len(list(takewhile(lambda entry: entry.kind is not EntryType.NORMAL, log.entries)))
     if not has_database and wal.follows_a_restore(founding, log.snapshots):
         return (
-            "this directory was created by a restore, and the restored keys were stored only in `member/snap/db`, "
-            "which does not exist"
+            "`member/snap/db` does not exist. This directory was created by a restore, so the restored keys were "
+            "stored only in that file"
         )
     return None
 
@@ -230,7 +230,7 @@ def _apply(state: StoreState, log: Log, found: list[Finding], *, adopt_log: bool
                 found.append(
                     LOG_BEYOND_COMMIT.at(
                         "log",
-                        f"writes skipped at the end of the WAL: {left_out}; use `--adopt-log` to include them",
+                        f"the last writes in the WAL were skipped ({left_out} in total); use `--adopt-log` to include them",
                     )
                 )
             break
@@ -263,7 +263,9 @@ def lost_passwords(state: StoreState) -> list[Finding]:
     users = state.access.users
     return [
         PASSWORD_LOST.at(
-            f"user {name}", "login is not possible because the WAL contains the new password but not the password hash"
+            f"user {name}",
+            "this user cannot log in because the WAL contains the new password in plain text but does not "
+            "contain its hash",
         )
         for name in dict.fromkeys(state.access.unhashed)
         if name in users and not users[name].password

@@ -89,8 +89,8 @@ def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking |
             raise errors.FormatInvalid(
                 f"`{shown(path)}` is empty",
                 where=shown(path),
-                next_step="use the previous backup or a different copy of this file, because the backup failed or "
-                "the disk was full",
+                next_step="the backup failed or the disk was full when this file was written; use the previous "
+                "backup or another copy of the file",
             )
         try:
             store = OpenedStore(path, open_database(file.buffer), [file], place=Path(f"/dev/fd/{file.descriptor}"))

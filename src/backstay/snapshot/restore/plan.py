@@ -201,11 +201,13 @@ def _wal_directory(target: Target) -> Path:
 
 def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: int) -> list[str]:
     names = ", ".join(sorted(member.name for member in cluster.members))
-    done = [f"a new cluster with these members: {names} (in the backup: {', '.join(facts.member_names) or 'none'})"]
+    done = [
+        f"created a new cluster with these members: {names} (members in the backup: {', '.join(facts.member_names) or 'none'})"
+    ]
     if cluster.removed:
         done.append(
-            "the old members cannot join the new cluster, because it records "
-            f"{counted(len(cluster.removed), 'member ID')} as removed"
+            f"the old members cannot join the new cluster, which has {counted(len(cluster.removed), 'member ID')} on "
+            "its list of removed members"
         )
     if bump:
         why = ""
@@ -224,16 +226,16 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
     done += describe_dropped(facts.lease_groups, changes.dropped_ttl)
     if _recreated(facts, changes):
         done.append(
-            f"recreated {counted(len(facts.missing_leases), 'lease')} missing from the source with a TTL of "
-            f"{MISSING_LEASE_SECONDS} seconds, because the attached keys would otherwise never expire"
+            f"recreated {counted(len(facts.missing_leases), 'missing lease')} with a TTL of {MISSING_LEASE_SECONDS} "
+            "seconds, because the attached keys would otherwise never expire"
         )
     if changes.clear_alarms and facts.alarms:
         done.append(f"alarms cleared: {', '.join(facts.alarms)}")
     versions = [text for text in (facts.cluster_version, facts.storage_version) if text]
     if versions:
         done.append(
-            f"the etcd version recorded in the database ({', '.join(dict.fromkeys(versions))}) was removed so that "
-            "etcd 3.4 or any later version can start on it"
+            f"the recorded etcd version ({', '.join(dict.fromkeys(versions))}) was removed from the database so that "
+            "etcd 3.4 and all later versions can open it"
         )
     if facts.has_downgrade:
         done.append("the downgrade that was in progress was cancelled")
@@ -317,7 +319,7 @@ def _steps(facts: SourceFacts, targets: tuple[Target, ...]) -> list[str]:
     directories = ", ".join(str(target.directory) for target in targets)
     return [
         f"read {facts.description} and verify it",
-        f"build a new database from its records (at most {size_text(facts.file_size)} each) for {directories}",
+        f"build a new database of up to {size_text(facts.file_size)} from the source records for {directories}",
         "read the new database back and compare it with the source",
         f"rename the new {'directories to their final names' if len(targets) > 1 else 'directory to its final name'}",
     ]

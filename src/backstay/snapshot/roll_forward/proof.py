@@ -118,8 +118,8 @@ def check_first_write(proof: Proof, log: MemberLog, start: int, value: bytes) ->
     ):
         raise unproven(
             log,
-            f"the backup was taken from etcd 3.4, so backstay cannot determine whether lease {lease:x} existed when "
-            "the first write after the backup was applied",
+            f"backstay cannot determine whether lease {lease:x} still existed just after the backup was taken, "
+            "because the backup comes from etcd 3.4",
         )
 
 
@@ -200,13 +200,13 @@ def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restor
         return "the WAL and the backup cannot be compared because the WAL does not contain any writes from before the backup"
     if is_restored and overlap.lowest_start <= EMPTY_STORE:
         return (
-            "the WAL belongs to a restored cluster, and the backup may not contain any of the restored data, so "
-            "backstay cannot confirm that they match"
+            "backstay cannot confirm that the WAL matches the backup, because the WAL belongs to a restored cluster "
+            "and the backup may not contain any of the restored data"
         )
     if not overlap.is_distinctive(_later(stretch, index)):
         return (
-            "the writes that appear in both the WAL and the backup are too short or repetitive to confirm that both "
-            "come from the same cluster"
+            "the WAL and the backup have too little distinctive data in common to confirm that they come from the "
+            "same cluster"
         )
     return ""
 
@@ -225,7 +225,9 @@ def _difference(backup: OpenedStore, state: StoreState, replayed: Replay, index:
     if replayed.unusable:
         return ""
     if expected is not None or replayed.revision != state.revision:
-        return f"it is at revision {replayed.revision} at entry {index}, whereas the backup is at revision {state.revision}"
+        return (
+            f"it reaches revision {replayed.revision} by entry {index}, but the backup is at revision {state.revision}"
+        )
     if replayed.count(_ALL_KEYS) != state.count(_ALL_KEYS) or any(
         replayed.read(key) != state.read(key) for key in state.keys(_ALL_KEYS)
     ):

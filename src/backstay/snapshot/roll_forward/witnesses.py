@@ -134,7 +134,7 @@ class DatabaseWitness(Witness):
             return newest
         if own > revision + max(0, ahead) or own < min(revision + min(0, ahead) - 1, self._compact_revision):
             raise Disagreement(
-                f"{self.name} is at revision {own} at entry {index + ahead}, which is inconsistent with the backup"
+                f"{self.name} is inconsistent with the backup because it has revision {own} at WAL entry {index + ahead}"
             )
         return newest
 

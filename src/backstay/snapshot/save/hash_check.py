@@ -188,7 +188,7 @@ def refusal_of(sender: HashSource, comparisons: Sequence[Comparison]) -> Backsta
     if not different:
         return None
     return errors.MembersDisagree(
-        f"the keys on some members differ from those on {sender}",
+        f"some members have different keys than {sender}",
         where=", ".join(comparison.endpoint for comparison in different),
         why="\n".join(f"{comparison.endpoint}: {comparison.why}" for comparison in different),
         next_step="do not compact or restart any member; save a snapshot of each member with `backstay snapshot save "

@@ -71,7 +71,9 @@ def check_stored_hashes(
             (), tuple(differences.get(other.member_id) or _comparison(other, confirmed) for other in others)
         )
     due = _due(sender, others, file.history, now)
-    _log.info("members verified by stored hashes: %d; members that need a new hash: %d", len(confirmed), len(due))
+    _log.info(
+        "verified %d members using their stored hashes; %d members must compute a new hash", len(confirmed), len(due)
+    )
     return StoredCheck(due, tuple(_comparison(other, confirmed) for other in others if other not in due))
 
 
@@ -108,7 +110,10 @@ def _clients(members: Sequence[HashSource]) -> dict[MemberId, Client]:
 def _comparison(member: HashSource, confirmed: set[MemberId]) -> Comparison:
     if member.member_id in confirmed:
         return Comparison(member.endpoint, member.member_id, Verdict.SAME)
-    why = "it was already compared within the last day, and it has no stored compaction hash to use for a quick check"
+    why = (
+        "this member was already compared within the last day and does not have a stored compaction hash that would "
+        "allow a quick check"
+    )
     return Comparison(member.endpoint, member.member_id, Verdict.NOT_COMPARED, why)
 
 

@@ -99,8 +99,8 @@ def receive(
             "the SHA-256 checksum from etcd does not match the received data",
             where=where,
             why=f"computed {digest.hexdigest()}, received {trailer.hex()}",
-            next_step="try again; if the error persists, the network or the member's memory is probably faulty, so "
-            "use another member if the cluster has one",
+            next_step="try again. If the error persists, the network or the member's memory is probably faulty; in "
+            "that case, save the snapshot from another member if possible",
         )
     file.write([trailer])
     return Received(total + TRAILER_BYTES, digest.hexdigest(), version)

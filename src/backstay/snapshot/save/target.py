@@ -109,7 +109,7 @@ def refuse_newer(path: Path, revision: Revision) -> None:
         raise errors.TargetExists(
             f"refusing to replace snapshot `{path}` because it contains newer data than this etcd",
             where=str(path),
-            why=f"the latest revision is {there} in the file but {revision} in etcd, which usually means that the "
+            why=f"the file is at revision {there}, but etcd is at revision {revision}. This usually means that the "
             "file is from another cluster or that etcd was restored from an older backup",
             next_step="rename the existing file and try again",
         )

@@ -223,7 +223,7 @@ def _without_version_gaps(
         close_version_gaps(database, path, locks, disk)
     except (errors.TargetFull, errors.TargetUnwritable) as problem:
         return database, [GAPS_LEFT.at(DATABASE, f"the file could not be rewritten: {problem.what}")]
-    _log.info("repaired the gaps in key versions that an earlier release left in %s", path)
+    _log.info("repaired %s, in which an earlier release had left keys with non-consecutive version numbers", path)
     state.index.compact(stored_compact_revision(database))  # the index must not name records that the new file lacks
     mended = open_base(path)
     state.base = Base(mended)
@@ -347,8 +347,8 @@ def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart
         raise errors.DirectorySeveralMembers(
             f"`{directory}` belongs to a cluster of {len(members)} members",
             where=str(directory),
-            why=f"the members are {names}; `backstay serve` runs as a single member and cannot ask the other members "
-            "which of the last writes were committed",
+            why=f"the members are {names}. `backstay serve` runs as a single member, so it cannot contact the other "
+            "members to determine which recent writes were committed",
         )
     if members and log.metadata.node_id not in members:
         raise errors.DirectoryInconsistent(

@@ -80,6 +80,6 @@ def _refuse(why: str, where: str) -> NoReturn:
         "the key file cannot be used",
         where=where,
         why=why,
-        next_step="the file must list each key once, on a separate line, as 32 base64-encoded bytes; you can "
-        "generate one with `backstay encryption new-key NEW-FILE`",
+        next_step="each line of the file must contain a different key, consisting of 32 bytes encoded in base64; you "
+        "can generate a key with `backstay encryption new-key NEW-FILE`",
     )

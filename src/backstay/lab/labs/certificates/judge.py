@@ -65,7 +65,7 @@ def is_ready(scene: Scene) -> str:
     if scene.running("etcd") is None:
         return why_no_etcd(scene)
     if scene.running("kube-apiserver") is None:
-        return "the API server is not running; check that its manifest is back in place"
+        return "the API server is not running; check that you have moved its manifest back"
     if scene.api_server_status() == 200:
         return ""
     if not scene.serves:

@@ -60,7 +60,7 @@ def _status_file(path: Path) -> str:
     except ValueError:
         return (
             f"the backup is complete, but {path.name} contains help text: since etcd 3.6, etcdctl only prints help "
-            "for this command; use etcdutl"
+            "for this command. Use etcdutl to check the snapshot"
         )
     return ""
 
@@ -94,8 +94,8 @@ def one_was_left(scene: Scene) -> str:
     if not file_status.exists(mark := scene.place.behind / NONE_LEFT):
         return ""
     return (
-        f"at {mark.read_text()} no valid backup was left, because the job deleted the old backups before saving a new "
-        "one. Run `lab reset`, and this time stop the job before you fix it"
+        f"at {mark.read_text()}, there was no valid backup because the job deleted the old backups before saving a "
+        "new one. Run `lab reset`, and this time stop the job before you fix it"
     )
 
 

@@ -22,7 +22,10 @@ def answer(scene: Scene, word: str) -> str:
         return ""
     if word == str(scene.settings.ports["peer"]):
         return "That is the peer port. Clients use a different port."
-    return "That is not the port. Always look it up in the manifest, even in an exam: grep listen-client $M/etcd.yaml"
+    return (
+        "That is not the correct port. Always look up the port in the manifest, even in an exam: grep listen-client "
+        "$M/etcd.yaml"
+    )
 
 
 def saved(scene: Scene) -> str:

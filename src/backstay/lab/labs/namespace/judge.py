@@ -25,8 +25,8 @@ def answer(scene: Scene, word: str) -> str:
         return ""
     if word.isdigit() and int(word) > OBJECTS:
         return (
-            "Too many. Controllers create pods, ReplicaSets, Endpoints and Events automatically; count only the "
-            "objects that users created."
+            "That number is too high. Controllers create pods, ReplicaSets, Endpoints and Events automatically; "
+            "count only the objects that users created."
         )
     return "That is not correct. Compare with Monday's backup: backstay kube lost --from backup/monday.db"
 

@@ -88,7 +88,10 @@ def old_is_kept(scene: Scene) -> str:
         return ""
     if len(list(file_status.glob(scene.place.host, "**/member/snap/db"))) > len(NUMBERS):
         return ""
-    return "the surviving member's old data directory has been deleted; keep it until the new cluster has been verified"
+    return (
+        "the surviving member's old data directory has been deleted; you should keep it until the new cluster has "
+        "been verified"
+    )
 
 
 FACTS = (

@@ -16,7 +16,7 @@ def answer(scene: Scene, word: str) -> str:
     """A hint if the answer `word` is wrong; "" if it is right: the key with seven hundred versions."""
     if STORM.endswith(word.rstrip("/")) and "storm" in word:
         return ""
-    return "That is not the key. Look for a key with many revisions:  backstay kube top live"
+    return "That is not the correct key. Look for a key with many revisions:  backstay kube top live"
 
 
 @once
@@ -38,8 +38,8 @@ def why_no_room(scene: Scene) -> str:
         return f"{in_use >> 20} MB is in use, almost all of it by old revisions, which etcd retains until they are compacted"
     if size > _HALF:
         return (
-            f"after compaction, {max(1, in_use >> 20)} MB is in use, but the file is still {size >> 20} MB and the "
-            "quota applies to the file size; defragment it"
+            f"only {max(1, in_use >> 20)} MB is in use after compaction, but the database file is still {size >> 20} "
+            "MB. Because the quota applies to the file size, you must defragment the database"
         )
     return ""
 

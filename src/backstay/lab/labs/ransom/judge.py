@@ -23,8 +23,8 @@ def answer(scene: Scene, word: str) -> str:
     if "18" in word.rpartition("-")[2][:2] or "tape" in word:
         return "The tape backup is not compromised, but there is a newer file that also contains the cluster's data."
     return (
-        "That is not the file. Check how many keys each file contains:  for f in tape/*.db backups/*.db; do etcdutl "
-        "snapshot status $f; done"
+        "That is not the correct file. Check how many keys each file contains:  for f in tape/*.db backups/*.db; do "
+        "etcdutl snapshot status $f; done"
     )
 
 
@@ -42,7 +42,8 @@ def why_not_back(scene: Scene) -> str:
         return "etcd is healthy but almost empty: the newest file passes verification but contains 0 keys"
     if ORDERS not in values:
         return (
-            "this is the data from the tape, which is not compromised but is missing the last order placed before 02:00"
+            "this is the data from the tape. It is not compromised, but it does not include the last order placed "
+            "before 02:00"
         )
     return why_not_state_of(scene, {**scene.truth["values"], **_binding(values)}, "02:00")
 

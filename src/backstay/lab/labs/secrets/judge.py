@@ -93,7 +93,7 @@ def file_tells_nothing(scene: Scene) -> str:
     content = (directory / "member/snap/db").read_bytes()
     if any(_has(content, password) for password in PASSWORDS):
         return (
-            "`strings` still finds a password in member/snap/db, because pages freed by compaction remain until the "
+            "`strings` still finds a password in member/snap/db, because compacted data stays in the file until the "
             "file is rewritten"
         )
     return ""
@@ -103,7 +103,9 @@ def key_is_elsewhere(scene: Scene) -> str:
     """The key is not beside the backups."""
     path = _configuration(scene)
     if path is not None and path.is_relative_to(scene.path("backup")):
-        return "the encryption key is stored with the backups, so an attacker would obtain both"
+        return (
+            "the encryption key is stored with the backups, so an attacker who steals the backups can also decrypt them"
+        )
     return ""
 
 
