@@ -135,7 +135,8 @@ def azure_options(
             "the Azure storage account key is invalid",
             where=f"az://{container}",
             why=why,
-            next_step="copy the key into AZURE_STORAGE_KEY again, or into AccountKey in AZURE_STORAGE_CONNECTION_STRING",
+            next_step="copy the account key again and set it in AZURE_STORAGE_KEY, or as AccountKey in "
+            "AZURE_STORAGE_CONNECTION_STRING",
         ) from problem
     signature = connection.get("SharedAccessSignature") or environment.get("AZURE_STORAGE_SAS_TOKEN", "")
     return AzureOptions(

@@ -97,8 +97,8 @@ def lifecycle_findings(store: BlobStore) -> list[Finding]:
     findings = [STORE_EXPIRES_OBJECTS.at(store.location, rule) for rule in lifecycle.harmful_rules]
     if lifecycle.is_versioned and lifecycle.expires_versions is Answer.NO:
         evidence = (
-            "the bucket has versioning enabled and no lifecycle rule to expire old versions, so deleting backups "
-            "does not free any space"
+            "deleting backups does not free any space, because the bucket is versioned and does not have a lifecycle "
+            "rule that expires old versions"
         )
         findings.append(STORE_KEEPS_VERSIONS.at(store.location, evidence))
     elif lifecycle.is_versioned and lifecycle.expires_versions is Answer.UNKNOWN:

@@ -98,12 +98,12 @@ def _unanswered(text: str, service: ServiceCodes, asked: Asked, why: str) -> err
     """The error for a request without an answer of the service."""
     what, where = asked.what, asked.location
     if any(address in text for address in _ROLE_ADDRESSES):
-        why = "no credentials were provided, and this machine does not have a role assigned"
+        why = "no credentials were provided; this machine does not have an assigned role to use instead"
         return errors.StorageDenied(what, where=where, why=why, next_step=service.credentials)
     if "error sending request" in text:
         return _unconnected(text, asked, why)
     if "credential" in text.lower():
-        why = "no credentials were provided, and this machine does not have a role assigned"
+        why = "no credentials were provided; this machine does not have an assigned role to use instead"
         return errors.StorageDenied(what, where=where, why=why, next_step=service.credentials)
     if _NOT_A_STORAGE in text:
         why = "the server at this address responded but is not a storage API; it may be a web console or a proxy"
@@ -116,7 +116,7 @@ def _unanswered(text: str, service: ServiceCodes, asked: Asked, why: str) -> err
         )
         return errors.StorageFailed(what, where=where, why=why, next_step=next_step)
     if odd := re.search(r'object with invalid path: [^"\n]*"([^"\n]{1,200})"', text):
-        why = f"the storage contains an object from another application with an unreadable name: {odd[1]}"
+        why = f"another application has stored an object here whose name backstay cannot read: {odd[1]}"
         return errors.StorageNameUnreadable(what, where=where, why=why)
     return errors.StorageBrokenOff(what, where=where, why=why)
 
@@ -182,12 +182,12 @@ _CERTIFICATES = {
 _DESPITE_AUTHORITY = {
     "UnknownIssuer": (
         "the server certificate is not signed by any CA in the specified file",
-        "specify the certificate of the CA that signed the server certificate; if it was signed by an intermediate "
-        "CA, the server must also send the intermediate certificate",
+        "specify the certificate of the CA that issued the server certificate. If the issuer is an intermediate CA, "
+        "the server must also send the intermediate certificate",
     ),
     "CaUsedAsEndEntity": (
-        "the server certificate is self-signed, and the specified CA file does not contain a certificate that lists "
-        "this host as a Subject Alternative Name",
+        "the server certificate is self-signed, and none of the certificates in the specified CA file lists this "
+        "host as a Subject Alternative Name",
         "use the server certificate as the CA file, and set the endpoint to a name that the certificate lists. If "
         "the certificate only has a common name (CN), regenerate it with `openssl req -x509 -addext "
         "subjectAltName=DNS:NAME,IP:ADDRESS`",
@@ -251,8 +251,8 @@ _STEPS = tuple(
          "the bucket uses Object Lock, which requires checksums; remove `checksum=none` from the location"),
         (r"\bcap exceeded", "increase the cap in your account settings, or try again tomorrow"),
         (r"malformed access key id",
-         "create a Backblaze application key, because the master key is not supported here; set AWS_ACCESS_KEY_ID to "
-         "its keyID and AWS_SECRET_ACCESS_KEY to its applicationKey"),
+         "create a Backblaze application key, because the master key is not supported. Then set AWS_ACCESS_KEY_ID to "
+         "the new keyID and AWS_SECRET_ACCESS_KEY to the new applicationKey"),
         (r"region[^<]{0,60} is wrong; expecting ['\"]([\w-]+)",
          "add the bucket's region to the location: `region=\\1`"),
         (r"region name[^<]{0,60} is not valid\. must be one of:[^<]*\bauto\b", "set `region=auto` in the location"),

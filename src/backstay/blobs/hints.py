@@ -82,8 +82,8 @@ def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
     place, is_of_borg, backup = text.partition("::")
     if is_of_borg and not place:
         raise invalid(
-            "there is no repository path before `::`; a backup name is not needed, because backstay names backups "
-            "automatically",
+            "the repository path is missing before `::`. You do not need to specify a backup name, because backstay "
+            "names backups automatically",
             "specify only the repository, for example /mnt/backups",
         )
     if is_of_borg and place and backup:
@@ -103,7 +103,7 @@ def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
 def refuse_server_as_bucket(text: str) -> None:
     """Raise `LocationInvalid` for a location such as `s3://s3.eu-west-1.amazonaws.com/bucket`."""
     if meant := _with_own_scheme(text):
-        raise invalid("it contains the server address instead of the bucket name", f"use `{meant}`")
+        raise invalid("the location contains the server address instead of the bucket name", f"use `{meant}`")
 
 
 def unknown_scheme(text: str, scheme: str, known: Collection[str]) -> errors.BackstayError:

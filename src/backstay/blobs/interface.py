@@ -308,7 +308,7 @@ def read_all(store: BlobStore, name: str, *, limit_bytes: int) -> bytes:
         raise errors.BlobTooLarge(
             f"the object `{name}` is larger than {limit_bytes} bytes",
             where=store.location,
-            next_step="find out which program wrote this object; backstay never writes one this large",
+            next_step="find out which program wrote this object, because backstay never writes objects of this size",
         )
     return content
 

@@ -91,7 +91,7 @@ class LocalStore:
                 raise exists(self, name)
             self._make_parents(final.parent)
             if not file_status.is_dir(final.parent):
-                raise exists(self, name, "a directory in this path already exists as a file")
+                raise exists(self, name, "a component of this path is a file, not a directory")
             self._sweep(final.parent)
             temporary, descriptor = hold_file(self._disk, final.parent, _MODE)
         try:

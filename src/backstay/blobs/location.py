@@ -120,8 +120,8 @@ def _parsed(text: str, has_foreign_names: bool = False) -> Location:
         raise unknown_scheme(text, parts.scheme, SCHEMES)
     if parts.password is not None:
         raise invalid(
-            "it contains a password, which other users on this host could read; use an environment variable such as "
-            "BACKSTAY_SFTP_PASSWORD instead"
+            "the location contains a password, which other users on this host could read; use an environment "
+            "variable such as BACKSTAY_SFTP_PASSWORD instead"
         )
     if parts.fragment:
         raise invalid("`#` is not allowed in a location; encode it as %23")
@@ -207,7 +207,7 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore
         encryption == "AES256" and "sse-key" in parameters
     ):
         raise invalid(
-            "`sse` must be `AES256`, `aws:kms` or `aws:kms:dsse`, and `sse-key` requires `aws:kms` or `aws:kms:dsse`"
+            "`sse` must be `AES256`, `aws:kms` or `aws:kms:dsse`; `sse-key` can be used only with the two KMS values"
         )
     checksum = parameters.get("checksum", "sha256").upper()
     if checksum not in ("SHA256", "NONE"):

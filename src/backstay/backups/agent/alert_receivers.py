@@ -79,8 +79,8 @@ def read_receiver(text: str) -> Receiver:
             )
         if _HEARTBEATS.search(text):
             raise ValueError(
-                "this is a heartbeat URL, which expects a request after each successful backup; `alert` sends a "
-                "request only when there is a problem to report"
+                "this is a heartbeat URL, which expects a request after each successful backup, but alerts are sent "
+                "only when there is a problem"
             )
         return Receiver(hook=hook["address"], service=_service(hook["service"], hook["address"]))
     if text.startswith("/"):
@@ -126,8 +126,8 @@ def meant_receiver(text: str) -> str:
     text = text.strip()
     if _HEARTBEATS.search(text):
         return (
-            "use an email address here, and call the heartbeat URL from a timer whenever `backstay status` exits "
-            "with status 0"
+            "use an email address here; to use the heartbeat URL, set up a timer that calls it whenever `backstay "
+            "status` exits with status 0"
         )
     if "$" in text:
         return f"set the address in the environment variable {VARIABLE} and remove `alert`"

@@ -71,7 +71,8 @@ LAST_RUN = Metric(
 )
 REPORT_DEADLINE = Metric(
     "backstay_report_deadline_timestamp_seconds",
-    "Deadline by which `backstay run` must next publish its metrics. Updated at the start and end of each run.",
+    "Time by which `backstay run` is expected to publish its metrics again. This value is updated at the start and "
+    "end of each run.",
     ("cluster", "role"),
 )
 NEXT_RUN = Metric("backstay_next_run_timestamp_seconds", "Time at which the next backup is due.", _CLUSTER)
@@ -103,8 +104,8 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Time of the least recent backup verification in the repository. All of its backups have been created or "
-    "verified since this time.",
+    "Time of the oldest verification among the backups in the repository. Every backup has been created or verified "
+    "since this time.",
     _COPY,
 )
 RTO_MEASURED = Metric(
@@ -140,8 +141,8 @@ ARCHIVE_HOLES = Metric(
 )
 TROUBLE = Metric(
     "backstay_trouble",
-    "Set to 1 for each problem that `backstay status` reports, identified by the `code` label. If the problem was "
-    "caused by an error, that error is exported as a separate series.",
+    "Set to 1 for each problem that `backstay status` reports. The `code` label identifies the problem. If an error "
+    "caused the problem, the error is exported as a separate series.",
     ("cluster", "copy", "code"),
 )
 ETCD_CHECKED = Metric(
@@ -158,7 +159,7 @@ SILENCE_END = Metric(
 SILENCE_SET = Metric(
     "backstay_silence_set_timestamp_seconds",
     "Time at which the silence was last updated. If hosts report different expiry times, the most recently updated "
-    "one applies.",
+    "silence takes precedence.",
     _CLUSTER,
 )
 

@@ -108,7 +108,7 @@ def caveats(report: Report) -> Iterator[str]:
     """What the report could not read, as sentences."""
     for copy in report.status.copies:
         if copy.failure is not None:
-            yield f"The backups in {copy.name} are not counted because it cannot be read: {copy.failure}."
+            yield f"{copy.name} cannot be read, so its backups are not counted: {copy.failure}."
     for name, lost in report.lost.items():
         yield f"The audit record in {name} is incomplete: {counted(lost, 'file is', 'files are')} missing or corrupt."
     if unread := _unread(report):
@@ -176,7 +176,7 @@ def event_text(event: Event, report: Report) -> str:
         case EventKind.SLOW_DRILL:
             return f"{counted(event.count, 'drill')}{where} exceeded the RTO, taking up to {took}"
         case EventKind.BREAK if _is_suspicion(event):
-            return "many keys were deleted at once, so the preceding backup was put on hold to prevent it from expiring"
+            return "many keys were deleted at once, so the preceding backup was put on hold and will not expire"
         case EventKind.BREAK:
             return f"{', '.join(event.results)}; the preceding backup was put on hold to prevent it from expiring"
         case EventKind.RECOVERY if event.results[0] in _RECOVERIES:

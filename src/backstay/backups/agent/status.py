@@ -540,8 +540,7 @@ def _copy_findings(
         found.append(
             POINTS_DISPUTED.at(
                 copy.name,
-                f"number of backups that are marked or listed as deleted: {state.disputed}; number of other backups: "
-                f"{state.points}",
+                f"backups marked for deletion or recorded as deleted: {state.disputed}; remaining backups: {state.points}",
             )
         )
     if state.name_conflict:
@@ -550,7 +549,8 @@ def _copy_findings(
         found.append(
             VERIFICATION_FAILED.at(
                 copy.name,
-                f"backup {state.failed.point} failed verification; the highest level it passed is {state.failed.level}",
+                f"backup {state.failed.point} failed verification; the highest verification level that it passed is "
+                f"{state.failed.level}",
             )
         )
     elif state.damaged:
@@ -565,8 +565,8 @@ def _copy_findings(
         )
     for point, sentence in state.left_behind:
         remedy = (
-            "if you are sure that etcd has not lost data since this backup, allow it to expire with `backstay hold "
-            "remove REPO {} --reason TEXT`"
+            "if you are sure that etcd has not lost data since this backup was taken, run `backstay hold remove REPO "
+            "{} --reason TEXT` to let the backup expire"
         )
         found.append(BACKUP_LEFT_BEHIND.at(copy.name, sentence, remedy=advice(remedy, point)))
     if state.archive_gap:
@@ -609,7 +609,7 @@ def _rpo_findings(status: ClusterStatus) -> list[Finding]:
         return []
     what = f"{span_text(lost)} of writes are at risk"
     if lost <= rpo:
-        what = f"the last {span_text(age)} of writes are only in the change archive"
+        what = f"writes from the last {span_text(age)} are archived but are not in any backup"
     if unread := [copy.name for copy in status.copies if copy.state is None]:
         what = f"excluding {' and '.join(unread)}, {what}"
     remedy = advice(RUN_OR_RETIRE) if status.promised is None else ""

@@ -216,7 +216,10 @@ class TimerArchive:
             state = copy.state_of(repository)
             root = newest_root(archive_directory(state.directory, copy.cluster))
             if root is None and not state.lineage(copy.cluster):  # a pod without a state would restart in every run
-                return replace(before, paused="this host has no record of a backup from which archiving can continue")
+                return replace(
+                    before,
+                    paused="archiving must continue from a backup, but this host has no record of a suitable one",
+                )
             if root is None:
                 return self._end(
                     copy, before, HistoryEndsError("no backup has been taken since `keep_changes` was set")
@@ -248,7 +251,7 @@ class TimerArchive:
             status = follower.status
         report = replace(before, waiting_bytes=status.waiting_bytes)
         if status.known is None and not status.waiting:
-            reason = str(status.problem or "there are more changes than a single run can read")
+            reason = str(status.problem or "etcd has too many new changes to read in a single run")
             if status.revision == before.stuck_at:  # every later run would fail in the same way
                 raise HistoryEndsError(f"the changes after revision {status.revision} cannot be read: {reason}")
             if status.problem is None:

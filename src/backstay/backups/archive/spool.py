@@ -147,8 +147,8 @@ class Spool:
             return EpochKey(epoch, bytes.fromhex(text.strip()))
         except (OSError, ValueError) as problem:
             raise errors.KeyUnavailable(
-                "the buffered etcd changes cannot be uploaded to the archive because their encryption key is missing "
-                "from the state directory",
+                "the buffered etcd changes cannot be uploaded because their encryption key is missing from "
+                "backstay's state directory",
                 where=where,
             ) from problem
 

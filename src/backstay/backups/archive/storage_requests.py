@@ -57,5 +57,5 @@ def store_again(store: BlobStore, name: str, content: Content, size: int, *, rep
         raise errors.ObjectDamaged(
             f"the size of `{name}` in the storage does not match the {size} bytes that were uploaded",
             where=store.location,
-            next_step="the upload may have been truncated; check the free space and logs of the storage server",
+            next_step="the upload may have been truncated; check the storage server's logs and free disk space",
         )

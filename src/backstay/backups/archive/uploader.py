@@ -261,8 +261,9 @@ def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
 def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
     return errors.ArchiveStopped(
         advice(
-            "{} is missing or corrupt in the storage and could not be replaced, so backstay is taking a new backup. "
-            "Afterwards, run `backstay list REPO` to check whether the archive has a gap",
+            "{} is missing or corrupt in the repository and could not be replaced, so backstay is taking a new "
+            "backup. When the backup has finished, run `backstay list REPO` to check whether the change archive has "
+            "a gap",
             what,
         ),
         why=str(problem),

@@ -42,8 +42,8 @@ def lost_findings(report: AssessmentReport, settings: BackupSettings, told: Coll
         yield COMPANION_LEFT_OUT.at(
             path,
             "this file was included in earlier backups but is now missing or corrupt",
-            remedy="restore the file, and the next run will take a backup. If you removed it intentionally, "
-            f"{wait}add this under [clusters.{settings.cluster}] in backstay.toml: given_up = {given_up}",
+            remedy="restore the file so that the next run can take a backup. If you removed the file intentionally, "
+            f"{wait}add this line under [clusters.{settings.cluster}] in backstay.toml: given_up = {given_up}",
         )
 
 

@@ -92,12 +92,13 @@ def _finding(lost: Mapping[str, ValueGroup], server: HostKeys | None, settings: 
     if server is None:
         step = (
             "copy the API server's EncryptionConfiguration to this host and add its path to `companions` or "
-            "--with-companions; if you store it elsewhere, set `keys_elsewhere = true` in backstay.toml"
+            "--with-companions. If you back up that file separately, set `keys_elsewhere = true` in backstay.toml "
+            "instead"
         )
     elif server.path:
         step = advice(
             "do not restart the API servers, because they may still have the key in memory. Run `sudo backstay "
-            "doctor`, which looks for a backup that contains the key and prints the command to restore it to {}",
+            "doctor` to find a backup that contains the key and to get the command that restores the key to {}",
             server.path,
         )
     else:

@@ -131,7 +131,9 @@ class _Finder:
         for place in missing.values():
             if place.is_of_add_on and self._is_out_of_sight(place.pattern, name):
                 self._problems.append(
-                    COMPANION_NOT_MOUNTED.at(place.pattern, f"it is used by {place.named_by} but is not mounted here")
+                    COMPANION_NOT_MOUNTED.at(
+                        place.pattern, f"this path is used by {place.named_by} but is not mounted here"
+                    )
                 )
             else:
                 self._problems.append(_of_missing(place))
@@ -201,9 +203,9 @@ def _of_missing(place: Place) -> Finding:
     return COMPANION_LEFT_OUT.at(
         place.pattern,
         f"this file is referenced by {place.named_by} but does not exist{loss}",
-        remedy="restore the file, or run the backup on a host that has it. If backstay runs in a pod, add the path "
-        "to `companions` in backstay.toml so that it is mounted. If the file is not needed for a restore, exclude it "
-        "by adding its path to `given_up`",
+        remedy="restore the file, or run the backup on a host where the file exists. If backstay runs in a pod, add "
+        "the path to `companions` in backstay.toml so that the file is mounted. If a restore does not need the file, "
+        "add the path to `given_up` to exclude it",
     )
 
 
@@ -212,8 +214,8 @@ def _of_truncated(file: CompanionFile) -> Finding:
         file.listed.path,
         "the file is empty or truncated, so the backup does not contain a usable copy",
         remedy="do not restart the control plane, because it may still have the file's content in memory. Restore "
-        "the file from another host or an earlier backup. If it is not needed for a restore, exclude it by adding "
-        "its path to `given_up` in backstay.toml",
+        "the file from another host or an earlier backup. If a restore does not need the file, add the path to "
+        "`given_up` in backstay.toml to exclude it",
     )
 
 

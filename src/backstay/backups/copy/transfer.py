@@ -113,7 +113,8 @@ def store_object(target: BlobStore, blob: Blob, content: Callable[[], Iterator[b
         raise errors.ObjectMissing(
             f"`{name}` is missing or incomplete at the target, although the storage confirmed the upload",
             where=target.location,
-            next_step="check the free space and logs of the target storage, then copy to an empty location",
+            next_step="check the logs and free disk space of the target storage, then repeat the copy with an empty "
+            "target location",
         )
 
 
@@ -125,6 +126,6 @@ def compared_target(repository: Repository, catalogue: Catalogue, target: BlobSt
         copied.require_sound()
     if not _documents(catalogue).items() <= _documents(copied).items():
         raise errors.CopyDiverged(
-            "after the copy, the list of backups at the target differs from the source", where=target.location
+            "the copy finished, but the source and the target do not list the same backups", where=target.location
         )
     return opened, copied

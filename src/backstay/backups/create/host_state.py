@@ -183,8 +183,9 @@ class WriterState:
                 where=str(path),
                 why="the file does not exist",
                 next_step=advice(
-                    "if this host has taken backups before, specify its state directory with --state-dir; otherwise, "
-                    "create a key with `backstay admit REPO --root-key KIT`, where KIT is the recovery kit"
+                    "if this host has taken backups before, use --state-dir to specify the state directory that it "
+                    "used. Otherwise, create a signing key with `backstay admit REPO --root-key KIT`, where KIT is "
+                    "the recovery kit"
                 ),
             )
         return read_signing_key(data.decode("utf-8", "replace"), str(path))
@@ -392,7 +393,7 @@ class WriterState:
             raise errors.RepositoryRolledBack(
                 "the repository at this location was replaced by a different one",
                 where=repository.store.location,
-                why="its root key, which identifies the repository, does not match the one stored on this host",
+                why="the repository's root key does not match the root key that this host recorded for it",
             )
         self._require_trust(repository)
 

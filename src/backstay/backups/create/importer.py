@@ -48,7 +48,7 @@ from backstay.telemetry import Progress
 _FUTURE = timedelta(minutes=5)
 _LEFT_ALONE = (FileRole.BESIDE, FileRole.UNFINISHED)
 _BAD_FILE = (*DAMAGE, *NO_ACCESS)
-_MARKED = "it was marked for deletion by the retention policy; use `backstay retention undelete` to restore it"
+_MARKED = "the retention policy has marked this backup for deletion; run `backstay retention undelete` to keep it"
 
 
 class Fate(Enum):
@@ -174,7 +174,8 @@ def _require_utc_names(candidates: Iterable[Candidate], order: DateOrder | None)
                 raise errors.Usage(
                     "the file names contain local times, so a time zone must be specified",
                     where=shown(candidate.path),
-                    why="this file's modification time matches its name in the local time zone, but not in UTC",
+                    why="the timestamp in this file's name appears to be local time rather than UTC, judging by the "
+                    "file's modification time",
                     next_step="add --zone with the time zone of the host that wrote the files, such as --zone "
                     "Europe/Berlin. To resume an earlier import that ran without --zone, add --zone UTC",
                 )

@@ -85,7 +85,7 @@ def new_recipient(label: str, public: str, *, offline: bool = False) -> TrustedR
     if offline and kind != AGE:
         raise errors.RecipientInvalid(
             f"`{public[:100]}` cannot be used as an offline recipient",
-            why="this key is stored in Vault or AWS KMS, but an offline recipient is an emergency key that must work "
+            why="this key is stored in Vault or AWS KMS, so it cannot be the offline emergency key, which must work "
             "without any external service",
             next_step="specify an `age1...` public key as the offline recipient",
         )

@@ -40,7 +40,7 @@ def lineage_change(found: Compared, repository_id: str, max_key_loss: float) -> 
     left_behind = (older for older in reversed(remembered[:-1]) if lineage_of(older.id) != present)
     if may_be_back and (older := first_continued(left_behind)):
         return LineageChange(
-            f"etcd's revision history follows on from the earlier backup {older.id}", lineage_of(older.id)
+            f"etcd's revision history continues from the earlier backup {older.id}", lineage_of(older.id)
         )
     is_recovered = bool(state.recoveries_since(last.state))
     if is_recovered and not any(state.recoveries[-1] in older.state.recoveries for older in remembered):
@@ -80,4 +80,4 @@ def _has_other_id(backup: LastBackup, cluster_id: str) -> bool:
 def _why_left(state: Fingerprint, before: Fingerprint) -> str:
     if state.revision < before.revision:
         return f"the cluster revision decreased from {before.revision} to {state.revision}"
-    return "the cluster's revision history does not follow on from the last backup"
+    return "the cluster's revision history has diverged from the last backup"

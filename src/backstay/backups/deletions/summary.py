@@ -88,20 +88,22 @@ class ListedDeletion:
     def _protection(self, now: datetime) -> str:
         deletion = self.deletion
         if deletion.was_emptied:
-            return "Its objects were deleted before it was, so their latest changes may not have been backed up."
+            return (
+                "The objects that it contained were deleted first, so their latest changes may not have been backed up."
+            )
         if deletion.saved is not None and now.timestamp() < deletion.saved.until:
             return f"It can be restored until {day_text(as_time(deletion.saved.until), now)}."
         if deletion.saved is not None and deletion.is_held:
             return "It can be restored for as long as the preceding backup is on hold (protected from deletion)."
         if not deletion.needs_backup or deletion.is_compacted:
-            return "It exists in an earlier backup, which may not include its last changes."
+            return "An earlier backup contains it, but that copy may be out of date."
         if deletion.has_failed and deletion.revision is not None:
             return advice(
-                "Its last version could NOT be backed up, and etcd will compact it within minutes. Run `backstay "
-                "snapshot save FILE` now; the snapshot will contain it at revision {}.",
+                "Its latest version could NOT be backed up and will be lost within minutes, when etcd compacts its "
+                "history. Run `backstay snapshot save FILE` now to preserve that version (revision {}).",
                 deletion.revision,
             )
-        return "etcd retains its last version for a few minutes, and the next run will back it up."
+        return "The latest version remains in etcd's history for a few minutes and will be backed up by the next run."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -205,7 +207,7 @@ def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> s
     if others := listed[MOST_SHOWN:]:
         lines.append(advice("`backstay status -v` shows {} more.", len(others)))
     lines.append(
-        "To restore from another host or on a later day, add --identity with your private key. If the deletion was "
+        "If you restore from another host or after today, add --identity with your private key. If the deletion was "
         "intentional, no action is needed."
     )
     return "".join(f"{line}\n" for line in lines)

@@ -61,8 +61,8 @@ def with_installed(
             return given
         if setting is not None:
             reporter.note(
-                f"`{fragment('{} {}', Command(option), old)}` in the installed units is replaced by {setting} from "
-                "backstay.toml"
+                f"the installed units use `{fragment('{} {}', Command(option), old)}`, which is now overridden by "
+                f"{setting} in backstay.toml"
             )
             return None
         if old != str(machine.system_state()):

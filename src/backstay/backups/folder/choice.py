@@ -128,11 +128,14 @@ def doubts(found: Survey, cluster: Cluster) -> Iterator[str]:
     elif cluster.forks:
         older, newer = sorted((files[path] for path in cluster.forks[0]), key=lambda file: file.time)
         yield (
-            f"the revision history of {newer.path.name} does not follow on from {older.path.name}; the cluster was "
-            "probably restored in between"
+            f"the revision history of {newer.path.name} has diverged from {older.path.name}; the cluster was probably "
+            "restored between the two snapshots"
         )
     if cluster.has_unproven_file and len(dated) < len(files):
-        yield "undated files are ordered by revision, which may be wrong if the cluster was restored between them"
+        yield (
+            "files without a date are sorted by revision, so their order may be wrong if the cluster was restored "
+            "between snapshots"
+        )
 
 
 def _dated(files: Sequence[SnapshotFile]) -> list[SnapshotFile]:
@@ -182,9 +185,9 @@ def _oldest_first(files: Sequence[SnapshotFile], cluster: Cluster, folder: str) 
         one, other = cluster.forks[0]
         raise errors.Usage(
             f"cannot determine the latest snapshot in `{folder}`",
-            why=f"cannot determine the order of the files: the name {unclear[-1].path.name} does not contain an "
-            f"unambiguous date, and revisions cannot be used because the histories of {one.name} and {other.name} "
-            "have diverged (this happens after a restore)",
+            why=f"the file name {unclear[-1].path.name} does not contain an unambiguous date. The files cannot be "
+            f"sorted by revision either, because the histories of {one.name} and {other.name} have diverged, as "
+            "happens after a restore",
             next_step=f"specify a file instead of the directory; `{suggest(OWN, 'backstay list {}', folder)}` lists the files",
         )
     for file in undated:

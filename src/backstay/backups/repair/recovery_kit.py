@@ -41,8 +41,8 @@ def open_remains(
         trust = _assumed_trust(view, repository_id)
         keys = ", ".join(writer.key[:16] for writer in trust.writers)
         unchecked.append(
-            "the list of trusted hosts is missing, so the origin of the backups could NOT be verified; they could "
-            f"have been forged by a revoked host or by anyone with write access to the storage (signing keys: {keys})"
+            "the list of trusted hosts is missing, so the origin of the backups could NOT be verified. A revoked "
+            f"host, or anyone with write access to the storage, could have forged the backups (signing keys: {keys})"
         )
     description = _description(view, repository_id, tuple(roots), trust, is_sealed=bool(identities))
     repository = Repository(view, description, trust, identities, KeyServices({}))
@@ -53,8 +53,8 @@ def open_remains(
     state.require_seen(repository)
     unchecked += [f"`{gap}` is missing from the signed list of backups" for gap in gaps]
     unchecked.append(
-        "files in this repository were deleted or corrupted, possibly by a bucket lifecycle rule, so backstay could "
-        "not check whether newer backups or key revocations are also missing"
+        "files in this repository were deleted or corrupted, possibly by a bucket lifecycle rule. As a result, "
+        "backstay cannot determine whether any newer backups or key revocations have been lost"
     )
     repository.unchecked = tuple(unchecked)
     return repository

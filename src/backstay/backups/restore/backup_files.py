@@ -165,7 +165,7 @@ def _check(path: Path, *, with_digest: bool) -> tuple[str, int | None]:
             if store.trailer is None:
                 return "it does not have a trailing SHA-256 checksum", None
             if with_digest and _digest(store.place, store.content_size) != store.trailer:
-                return "its SHA-256 checksum does not match, so it was modified after it was saved", None
+                return "the SHA-256 checksum does not match, so the file has changed since it was saved", None
             return "", store.revision
     except BackstayError as problem:
         return problem.what, None

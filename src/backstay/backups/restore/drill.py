@@ -156,9 +156,9 @@ def _drill(
             comparisons, notes = _ask(options, data_dir, scratch, result, resources, clock, watch)
         else:
             notes = (
-                "the restored file was verified (structure, records and HashKV), but it was not tested with etcd "
-                "because no etcd binary was found. backstay searched PATH, running processes and trusted container "
-                "images (reading images requires root)",
+                "the restored file passed verification (structure, records and HashKV) but could not be tested with "
+                "etcd, because no etcd binary was found. backstay searched the PATH, running processes and trusted "
+                "container images. Searching images requires root",
                 f"to install etcd, {HOW_TO_GET_ETCD}",
             )
     if plan.encrypted_with:

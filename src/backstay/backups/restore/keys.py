@@ -188,8 +188,8 @@ def _require_foreign_to_kubernetes(item: KeyValue) -> None:
         raise errors.KubernetesKey(
             f"nothing was written because the value of {key_text(item.key)} is encrypted",
             next_step=advice(
-                "if it was encrypted by `backstay serve`, add --encryption-config with the server's key file; if it "
-                "was encrypted by an API server, restore the object with `backstay kube restore SOURCE TYPE/NAME`"
+                "if `backstay serve` encrypted the value, add --encryption-config with the server's key file. If a "
+                "Kubernetes API server encrypted it, restore the object with `backstay kube restore SOURCE TYPE/NAME`"
             ),
         )
     if is_of_kubernetes or item.value.startswith(_PROTOBUF):

@@ -247,8 +247,8 @@ def commit_change(
             where=repository.store.location,
             why=str(problem),
             next_step=advice(
-                "run the command again; for `retention apply`, first get the new plan's hash from `backstay "
-                "retention plan REPO`"
+                "run the command again; if the command was `retention apply`, first run `backstay retention plan "
+                "REPO` to get the new plan hash"
             ),
         ) from problem
 
@@ -267,7 +267,7 @@ def require_maintainer(repository: Repository, key: SigningKey) -> None:
             trusted_writer.label for trusted_writer in repository.trust.writers if trusted_writer.maintains
         )
         raise errors.SigningKeyInvalid(
-            f"{writer.label} is allowed to add backups, but not to delete them or mark them for deletion",
+            f"{writer.label} is allowed to add backups but does not have permission to delete them or mark them for deletion",
             where=repository.store.location,
             why=f"only these maintenance hosts have that permission: {maintainers}",
             next_step=advice(

@@ -208,8 +208,8 @@ def notice(
     last = max((marks[manifest.lineage][manifest.sequence] for manifest in marked), key=lambda mark: mark.time)
     writer = repository.trust.writer(last.writer)
     return (
-        f"{len(marked)} of {total} backups are marked for deletion, or still exist although they are listed as "
-        f"deleted. The most recent of these changes ({last.id}) was made by "
+        f"{len(marked)} of {total} backups are either marked for deletion or recorded as deleted while still present. "
+        f"The most recent deletion mark ({last.id}) was added by "
         f"{writer.label if writer is not None else last.writer} at {last.time:%Y-%m-%d %H:%M}Z"
     )
 

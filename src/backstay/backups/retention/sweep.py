@@ -363,8 +363,8 @@ def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
     without_history = len(plan.remove_history_of)
     if without_history > LARGEST_SHARE * plan.points:
         raise errors.RetentionRefused(
-            f"{without_history} of {plan.points} backups would lose their revision history and keep only the data as "
-            "of the time they were taken",
+            f"{without_history} of {plan.points} backups would lose their revision history and keep only the latest "
+            "version of each key",
             where=repository.store.location,
             why="without --allow-many, at most 20% of the backups can be modified at once",
             next_step=advice(

@@ -67,4 +67,4 @@ def _harms(rule: _Fields) -> Iterator[str]:
         yield f"{name} deletes objects starting on {date:%Y-%m-%d}"
     for transition in rule.get("Transitions", ()):
         if (target := transition.get("StorageClass")) in _OFFLINE_CLASSES:
-            yield f"{name} moves objects to {target}, where they cannot be read"
+            yield f"{name} moves objects to the {target} storage class, from which they cannot be read directly"

@@ -65,8 +65,8 @@ S3 = ServiceCodes(
         "requires server-side encryption, add `sse=AES256` or `sse=aws:kms` to the location",
         "InvalidAccessKeyId": "the server does not recognise this access key; "
         "correct AWS_ACCESS_KEY_ID or the endpoint in the location",
-        "SignatureDoesNotMatch": "check that AWS_SECRET_ACCESS_KEY matches the access key. "
-        "If it does, check whether a proxy in front of the storage server rewrites the `Host` header",
+        "SignatureDoesNotMatch": "check that AWS_SECRET_ACCESS_KEY belongs to this access key. If it does, check whether a "
+        "proxy in front of the storage server rewrites the `Host` header",
         "ExpiredToken": "these temporary credentials have expired; obtain new ones",
         "RequestTimeTooSkewed": "correct this host's clock, which is off by more than 15 minutes",
         "AuthorizationHeaderMalformed": "specify the bucket's region in the location with `region=NAME`",

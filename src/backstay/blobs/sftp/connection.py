@@ -109,8 +109,8 @@ class SftpConnection:
         if isinstance(problem, socket.gaierror):
             why = f"cannot resolve the host name {self.options.host}"
             step = (
-                "correct the host in the location; for an alias from ~/.ssh/config, specify its HostName, Port and "
-                "User instead"
+                "correct the host in the location. If the host is an alias from ~/.ssh/config, use the alias's "
+                "HostName, Port and User values instead"
             )
             return errors.StorageUnreachable(what, where=where, why=why, next_step=step)
         if isinstance(problem, asyncssh.ChannelOpenError) and problem.code == OPEN_CONNECT_FAILED:
@@ -246,9 +246,9 @@ class SftpConnection:
             f"the directory `{self._root}` does not exist on the SFTP server",
             where=self.location,
             why=why,
-            next_step="create the directory or correct the path; you can log in with `sftp` to browse the server's "
-            "directories. For a path relative to the home directory, begin with /~/. On a Synology NAS, begin with "
-            "the shared folder and omit /volume1",
+            next_step="create the directory or correct the path; you can browse the server's directories with "
+            "`sftp`. A path relative to the home directory must start with /~/. On a Synology NAS, start the path "
+            "with the shared folder name, without /volume1",
         )
 
     def _keys(self) -> Sequence[asyncssh.SSHKey]:

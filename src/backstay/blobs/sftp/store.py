@@ -138,7 +138,7 @@ class SftpStore:
                     if not await client.lexists(str(directory)):  # otherwise another writer has just created it
                         raise
             if not await client.isdir(str(directory)):
-                raise exists(self, name, "a directory in this path already exists as a file")
+                raise exists(self, name, "a component of this path is a file, not a directory")
         return await client.open(temporary, "xb", asyncssh.SFTPAttrs(permissions=0o600), block_size=-1)
 
     async def _write(self, file: asyncssh.SFTPClientFile, data: bytes) -> None:

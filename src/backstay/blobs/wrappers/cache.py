@@ -221,7 +221,8 @@ class BlockFiles:
             except RoomRefusedError as refusal:
                 self._has_yielded = True
                 warn(
-                    f"cannot grow the cache in `{self._directory}`: {refusal.strerror}; use {self._setting} to move it"
+                    f"cannot add data to the cache in `{self._directory}`: {refusal.strerror}; use {self._setting} to "
+                    "move the cache"
                 )
         self._granted_bytes -= size + _FILE_BYTES
         return not self._has_yielded

@@ -38,8 +38,8 @@ from backstay.resolve.kits import KitFile
 )
 @switch_option(
     "--maintainer",
-    help="Create a maintenance key, which allows `retention` and `run --identity` to delete backups. This key is not "
-    "used to take backups.",
+    help="Create a maintenance key, which allows `backstay retention` and `backstay run --identity` to delete "
+    "backups. This key is not used to take backups.",
 )
 @copies_argument()
 def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, maintainer: bool) -> int:
@@ -51,8 +51,9 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
     others. On a revoked host, this command creates a new key. If you have used `backstay maintainers` to restrict which hosts
     may delete backups, add --maintainer to give this host that permission.
 
-    The last backup of a decommissioned host is kept until it has been compared with later backups to check for data loss. This
-    command performs that comparison, even if this host is already trusted, and allows the backup to expire if no data was lost.
+    The command also checks for data loss by comparing the last backup of each decommissioned host with later backups.
+    It does so even if this host is already trusted. Such a backup is kept until it has been compared, and can then
+    expire if no data was lost.
     """
     copies = call.all_copies()
     label = require_label(writer) if writer else _label_in_all(call, copies, is_maintainer=maintainer)
@@ -99,8 +100,8 @@ def _label_in_all(call: RepositoryCall, copies: AllCopies, *, is_maintainer: boo
         if call.location:
             revoke = suggest(OWN, "backstay revoke {} {} --root-key KIT", call.name, usual)
         call.reporting.note(
-            f"the repository already has another key named `{usual}`; if that key has been lost and is not yet "
-            f"revoked, run `{revoke}`, where KIT is your recovery kit"
+            f"the repository already has another key named `{usual}`. If you have lost that key and have not revoked "
+            f"it yet, run `{revoke}`, where KIT is your recovery kit"
         )
     return free_label(usual, taken)
 

@@ -76,10 +76,11 @@ def command(
     """Continuously archive the changes of a running etcd to REPO, for point-in-time recovery. `restore --at` can restore to any
     second in the periods that `list --archive` shows. Old changes expire, and roughly the last ten seconds may be missing.
 
-    The command runs until it is stopped and never writes to etcd. It starts by taking a backup, unless this host has already taken
-    one. Keep running `backstay run` or `backstay backup` on this host: a restore replays all changes since the last backup, so
-    frequent backups keep it fast. After a crash or an outage, archiving resumes where it stopped if etcd still has the later
-    revisions. Otherwise the command leaves a gap in the archive and takes a new backup.
+    The command runs until it is stopped and never writes to etcd. If this host has not taken a backup yet, the command
+    takes one first. Continue to take backups on this host with `backstay run` or `backstay backup`. Frequent backups
+    make restores faster, because a restore replays all changes since the last backup. After a crash or an outage,
+    archiving resumes where it stopped if etcd still has the later revisions. Otherwise the command leaves a gap in the
+    archive and takes a new backup.
 
     While REPO is unreachable, up to 2 GiB of changes are buffered in --state-dir. If REPO is omitted, the command archives every
     cluster that has `archive` set in backstay.toml. `backstay run` also archives these clusters, unless it is started with --once
@@ -145,9 +146,10 @@ def _keep_configured(
         raise errors.Usage(
             f"the change archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
-            next_step=f'in {file}, add `archive = "7d"` to the section for the cluster\'s backup policy (tier). '
-            "Built-in tiers do not have a section. To extend one, add a `[tiers.mine]` section containing `like = "
-            '"BUILT-IN-TIER"` and `archive = "7d"`, and then set `tier = "mine"` in the cluster\'s section',
+            next_step=f'in {file}, add `archive = "7d"` to the section for the cluster\'s backup policy (tier). If the '
+            "cluster uses a built-in tier, that section does not exist. In that case, add a `[tiers.mine]` section "
+            'containing `like = "BUILT-IN-TIER"` and `archive = "7d"`, then set `tier = "mine"` in the cluster\'s '
+            "section",
         )
     names = [configured.name for configured in archived]
     if call.dry_run:

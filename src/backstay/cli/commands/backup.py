@@ -164,9 +164,9 @@ def command(
     EncryptionConfiguration, kubeconfigs and tokens. --companion-recipient encrypts these files to a different public key, so that
     an operator can restore etcd's data without gaining access to the cluster's private keys.
 
-    If the cluster and REPO are defined in backstay.toml, the command uses the settings from that file, including `companions`.
-    If you omit REPO, the command works like `backstay run --now` but skips the restore test. In that case, tags are stored
-    unencrypted. To back up a different source or different control-plane files, you must specify REPO.
+    If the cluster and REPO are defined in backstay.toml, the command uses the settings from that file, including
+    `companions`. If you omit REPO, the command works like `backstay run --now` but skips the restore test and stores
+    tags unencrypted. To back up a different source or different control-plane files, you must specify REPO.
 
     For scheduled backups, use `backstay run`; to save a plain file, use `backstay snapshot save`.
     """
@@ -249,8 +249,8 @@ def _with_repository(call: RepositoryCall) -> RepositoryCall:
     if len(names) != 1:
         raise errors.Usage(
             "you must specify a repository or a cluster defined in backstay.toml",
-            why="backing up to all repositories is supported only for a configured cluster, using its configured "
-            "endpoints and control-plane files",
+            why="to back up to all repositories at once, you must use a cluster from backstay.toml without "
+            "overriding its endpoints or control-plane files",
             next_step=f"add --cluster NAME, or specify one of these repositories: {', '.join(names) or 'none'}",
         )
     return _call_for(call, names[0])

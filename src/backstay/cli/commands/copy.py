@@ -51,13 +51,17 @@ from backstay.text.values import size_text
 def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
     """Copy REPO to TARGET, which must be an empty location or an earlier copy of the same repository.
 
-    Only missing files are copied, and each file is verified in transit. Backups stay encrypted, so no private key is required.
-    An interrupted copy resumes where it stopped. Deletion protection (holds and storage locks) is also copied. Delete old
-    backups in REPO rather than in TARGET; after the next copy, `backstay retention sweep TARGET --only-declared` deletes the
-    same backups from TARGET. If REPO is lost, change its location in backstay.toml to TARGET to continue backing up there.
+    Only missing files are copied, and each file is verified in transit. Backups stay encrypted, so no private key is
+    required. An interrupted copy resumes where it stopped. Deletion protection (holds and storage locks) is also
+    copied.
 
-    A repository defined in backstay.toml uses its saved credentials, and the other location uses the credentials from your shell.
-    You can also append _FOR_SOURCE or _FOR_TARGET to the name of an environment variable, as in AWS_ACCESS_KEY_ID_FOR_TARGET.
+    To remove old backups from TARGET, delete them in REPO, repeat the copy, and then run `backstay retention sweep
+    TARGET --only-declared`. If REPO is lost, change its location in backstay.toml to TARGET to continue backing up
+    there.
+
+    A repository defined in backstay.toml uses its saved credentials, and the other location uses the credentials from
+    your shell. To set credentials for only one of the two locations, append _FOR_SOURCE or _FOR_TARGET to the name of
+    an environment variable, as in AWS_ACCESS_KEY_ID_FOR_TARGET.
 
     With --switch, every file at TARGET is verified, and corrupt files are repaired from REPO. Backups continue during the copy and
     are included in it. Afterwards, commands that read the old location report that the repository has moved.
@@ -151,17 +155,18 @@ def _switch(call: RepositoryCall, move: Move, job: Switch, source: Repository, a
     for host in report.other_hosts:
         if host not in report.backup_hosts:
             call.reporting.warn(
-                f"{host} may also use {move.name} as a maintenance host; update the location in its backstay.toml"
+                f"{host} may also be a maintenance host for {move.name}; if so, update the location in backstay.toml "
+                "on that host"
             )
     if report.note_failure:
         call.reporting.warn(
-            "could not record the new location in the old repository, so a recovery from the old location will not "
-            f"warn that the repository has moved: {report.note_failure}"
+            "could not record the new location in the old repository. If you recover from the old location, you will "
+            f"not be warned that the repository has moved: {report.note_failure}"
         )
     if report.kept_slots:
         call.reporting.warn(
-            "a key that was removed from the recipients can still decrypt earlier backups at the new location, "
-            "because the storage backend did not delete its key files"
+            "a removed recipient can still decrypt earlier backups at the new location, because the storage backend "
+            "did not delete that recipient's key files"
         )
     if report.damage:
         verify = suggest(OWN, "backstay verify {} --all", move.name)
@@ -219,9 +224,9 @@ def _warn_of_locks(call: RepositoryCall, unlocked: Sequence[Finding], entry: Nam
 def _warn_of_damage(call: RepositoryCall, report: CopyReport, target: str) -> None:
     if absent := report.plan.absent:
         call.reporting.warn(
-            f"the source repository is missing files that its backups need ({len(absent)} in total), so they are also "
-            f"missing from the copy; run `{suggest(OWN, 'backstay verify {} --all', call.location)}` to see which "
-            "backups are affected"
+            f"the copy is incomplete because required files are missing from the source repository ({len(absent)} in "
+            f"total); run `{suggest(OWN, 'backstay verify {} --all', call.location)}` to see which backups are "
+            "affected"
         )
     if damaged := report.damaged_batches:
         call.reporting.warn(

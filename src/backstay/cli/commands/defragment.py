@@ -41,15 +41,17 @@ def command(
 ) -> None:
     """Defragment the etcd database to reclaim unused disk space, one member at a time.
 
-    All members must be healthy, because a member does not respond to requests while its database is being rewritten (about one
-    second per 100 MB). Followers are defragmented first and the leader last, each after the previous member is accepting
-    requests again. Before the leader is defragmented, it transfers leadership to another member. The transfer is skipped on a
-    cluster that is so busy that it would drop writes. Finally, the NOSPACE alarm is cleared. A lock in etcd prevents concurrent
-    runs, except while the NOSPACE alarm is active. To defragment on a schedule, set `defragment` in backstay.toml.
+    All members must be healthy, because a member does not respond to requests while its database is being rewritten
+    (about one second per 100 MB). The command starts with the followers and waits for each member to accept requests
+    again before it continues. The leader is defragmented last, after handing over leadership to another member. On a
+    very busy cluster, the handover is skipped because it would cause writes to be dropped.
 
-    If backstay.toml enables the change archive for this cluster, --compact archives the latest changes first. If they cannot be
-    saved to any repository, the command aborts so that they are not lost. However, if etcd is running out of space, it compacts
-    anyway.
+    The command clears the NOSPACE alarm when it has finished. A lock in etcd prevents concurrent runs, except while the
+    NOSPACE alarm is active. To defragment on a schedule, set `defragment` in backstay.toml.
+
+    If backstay.toml enables the change archive for this cluster, --compact archives the latest changes first. If they
+    cannot be saved to any repository, the command aborts to avoid losing them. However, if etcd is running out of
+    space, the compaction goes ahead anyway.
 
     If DIR is given, the command defragments the database of a stopped member instead.
     """

@@ -78,8 +78,8 @@ NAMES = {check.name: check for check in ALL}
 @click.option(
     "--data-dir",
     type=click.Path(path_type=Path),
-    help="Check only this data directory. With --hosts, or on a host that runs several etcd instances, this option "
-    "selects the instance to check.",
+    help="Check only this data directory. If you use --hosts, or the host runs several etcd instances, backstay "
+    "checks the instance that uses this directory.",
 )
 @click.option("--snapshot", type=click.Path(), help="Check only this snapshot file.")
 @click.option(
@@ -92,7 +92,8 @@ NAMES = {check.name: check for check in ALL}
     "--seen",
     multiple=True,
     metavar="LINE",
-    help="Output of `backstay recover --look` from another host, used to compare the members' data. Repeatable.",
+    help="The output of `backstay recover --look` on another host, which is used to compare the members' data. May "
+    "be repeated.",
 )
 @click.option(
     "--probe", is_flag=True, help="Also measure fsync latency on the data disk (writes and removes one small file)."
@@ -136,13 +137,15 @@ def command(
 
     This command works even if the API server and etcd are down. It does not change anything unless you pass --fix or --undo.
 
-    If etcd is running but slow, doctor analyses its metrics and the last hour of its log to identify the member and the cause.
+    If etcd is running but slow, doctor analyses etcd's metrics and the last hour of logs to identify the slow member
+    and the cause.
 
-    --fix saves a copy of whatever it is about to change, applies the repair and, where possible, compares the etcd keys before
-    and after. If etcd ends up in a worse state, the repair is undone. Without --cause, `--fix --yes` performs only two repairs:
-    reclaiming space after a NOSPACE alarm, and fixing the permissions of the etcd data and private keys. With --hosts, all hosts
-    are repaired one at a time under a single plan. If the repair restores a file from a backup that this host cannot decrypt,
-    add --identity.
+    With --fix, doctor backs up the affected files or data and then applies the repair. Where possible, it compares the
+    etcd keys before and after the repair. If etcd ends up in a worse state, the repair is undone.
+
+    Without --cause, `--fix --yes` performs only two repairs: reclaiming space after a NOSPACE alarm, and fixing the
+    permissions of the etcd data and private keys. With --hosts, all hosts are repaired one at a time under a single
+    plan. If the repair restores a file from a backup that this host cannot decrypt, add --identity.
 
     The exit status is 0 if no problems are found, 3 for warnings and 4 for errors. After --fix, it reflects a new diagnosis. To
     suppress a warning permanently, add its code to the cluster's `accept_warnings` setting in backstay.toml.

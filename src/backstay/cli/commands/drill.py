@@ -79,8 +79,8 @@ _STORED = "the result was signed by this host and stored in the repository"
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd binary to start. By default, backstay finds it from this host's etcd systemd unit, container "
-    "image or process, or on the PATH.",
+    help="The etcd binary to start. By default, backstay looks for one in this host's etcd systemd unit, container "
+    "image or running process, and on the PATH.",
 )
 @click.option(
     "--scratch",

@@ -42,9 +42,10 @@ class NewKey:
 def new_key(call: Call, *, file: Path) -> None:
     """Generate an encryption key for `backstay serve --encryption-config FILE` and write it to FILE.
 
-    If FILE exists, the new key is added as its first key. The older keys are kept, because the server needs them until its log
-    reports that they can be removed. The owner and mode of an existing FILE are preserved, as are symbolic links; a new FILE is
-    readable only by its owner. Keep a copy of FILE, but store it separately from the backups.
+    If FILE exists, the new key is added as its first key. The older keys are kept because the server still needs them;
+    the server logs a message when they can be removed. The owner and mode of an existing FILE are preserved, as are
+    symbolic links; a new FILE is readable only by its owner. Keep a copy of FILE, but store it separately from the
+    backups.
     """
     older = read_text(file) if file_status.exists(file) else ""
     if not older:

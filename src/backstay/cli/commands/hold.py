@@ -206,21 +206,24 @@ def _read_holds(
     "--at",
     default="",
     metavar="TIME",
-    help="If several data losses have been reported, select the one to acknowledge by the time of the backup that "
-    "preceded it. Cannot be used with HOLD.",
+    help="If several data losses have been reported, select which one to acknowledge. Specify the time of the last "
+    "backup before that loss. Cannot be used with HOLD.",
 )
 @copies_argument(most_following=1, default="")
 @click.argument("hold", required=False, metavar="[HOLD]")
 def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str, at: str) -> int:
-    """Remove a hold, or acknowledge the data loss reported by `backstay status`. The repository records who did so.
+    """Remove a hold, or acknowledge the data loss reported by `backstay status`. The repository records who performed
+    this action.
 
     Without HOLD, the command acknowledges the data loss, which allows the last backup before the loss to expire in all of the
     cluster's repositories. Holds that were added manually are kept. The exit status is 3 if a repository could not be updated.
 
-    HOLD is an ID from `backstay hold list`. Without REPO, the hold is removed from every repository, and you can also specify
-    it by the ID or tag of its backup. Some backups are kept because they have not yet been compared with a later backup to
-    check for data loss; `backstay list` reports them. To let such a backup expire, pass its ID as HOLD. By default, `retention
-    sweep` deletes a backup one day after it expires.
+    HOLD is an ID from `backstay hold list`. Without REPO, the hold is removed from every repository, and HOLD can also
+    be the ID or tag of the protected backup.
+
+    Some backups are kept because they have not yet been compared with a later backup to check for data loss; `backstay
+    list` reports them. To let such a backup expire, pass its ID as HOLD. By default, `retention sweep` deletes a backup
+    one day after it expires.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.Usage(f"--reason must be 1 to {LONGEST_REASON} characters long")
@@ -259,13 +262,14 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
             "changed": not call.dry_run,
         },
         lambda: wrapped_lines(
-            f"{word}: {sentence}.\nThe last backup before this data loss is no longer kept because of it in "
+            f"{word}: {sentence}.\nThis data loss no longer prevents the preceding backup from expiring in "
             f"{' and '.join(done)}."
         ),
     )
     for name, failure in failures.items():
         call.reporting.warn(
-            f"{name} was not updated; this will be retried with its next backup: {failure}", code=failure.kind.code
+            f"{name} could not be updated, so backstay will try again during the next backup to that repository: {failure}",
+            code=failure.kind.code,
         )
     return ExitStatus.WARNINGS if failures else ExitStatus.OK
 
@@ -384,7 +388,7 @@ def _why_not_released(place: Place, copy: BackupCopy, now: datetime) -> errors.B
     elif copy.id not in place.uncompared():
         why = "it is kept only by the retention policy"
     elif copy.id in kept[-1:]:
-        why = "it is the latest backup, and the next backup will be compared with it"
+        why = "the latest backup is always needed for comparison with the next one"
     else:
         return None
     return errors.Usage(f"`{copy.id}` cannot be released", where=place.name, why=why, next_step=next_step)

@@ -60,13 +60,13 @@ _MOST_NAMED = 5
     "--zone",
     default="",
     metavar="ZONE",
-    help="The time zone of timestamps in file names that do not specify one. Default: UTC. This option is required "
-    "if the files' modification times indicate that the names use local time.",
+    help="The time zone to assume for timestamps in file names that do not include one. Default: UTC. You must set "
+    "this option if the files' modification times suggest that the names use local time.",
 )
 @click.option(
     "--date-order",
     type=click.Choice([order.value for order in DateOrder]),
-    help="How to interpret the first number of an ambiguous date in a file name, such as 03-04-24.",
+    help="Whether the day or the month comes first in file names that contain an ambiguous date, such as 03-04-24.",
 )
 @click.option(
     "--scratch",
@@ -87,11 +87,15 @@ def command(
 ) -> int:
     """Import the backup files in DIR into REPO, oldest first, preserving the time at which each backup was taken.
 
-    DIR can also be the URL of a directory in a bucket, and is searched recursively. Timestamps are taken from file and directory
-    names, or otherwise from the file itself. Files can be compressed or packed with gzip, zstd, xz, bzip2, zip or tar, and
-    encrypted with age (--identity) or gpg. Every file is verified, even with --dry-run. Corrupt files are reported and skipped, and
-    the exit status is then 3. It is also 3 if DIR does not contain any backups or if the files belong to several clusters; all
-    valid files are still imported. Previously imported files are skipped, so it is safe to rerun the command.
+    DIR can also be the URL of a directory in a bucket, and is searched recursively. Timestamps are taken from file and
+    directory names, or otherwise from the file itself. Files can be compressed or packed with gzip, zstd, xz, bzip2,
+    zip or tar, and encrypted with age (--identity) or gpg.
+
+    Every file is verified, even with --dry-run. Corrupt files are reported and skipped. It is safe to rerun the
+    command, because each file is imported only once.
+
+    The exit status is 3 if a file is corrupt, if DIR does not contain any backups, or if the files belong to several
+    clusters. All valid files are still imported.
 
     To inspect the files without a repository, use `backstay list DIR`.
     """

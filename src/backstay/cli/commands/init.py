@@ -101,12 +101,13 @@ def command(
     plaintext: bool,
     single_writer: bool,
 ) -> None:
-    """Create a repository at REPO, which can be a directory or an s3://, az://, gs:// or sftp:// URL. The location must be empty. A
-    missing directory is created, but its parent directory, or the bucket, must already exist.
+    """Create a repository at REPO, which can be a directory or an s3://, az://, gs:// or sftp:// URL. The location must
+    be empty. The directory is created if necessary, but its parent must already exist. Buckets are not created
+    automatically.
 
-    Backups are encrypted to at least two keys (recipients), so you can still restore if you lose one. One of the keys is kept
-    offline. The recovery kit is shown only once: print it and store it in a safe place. If REPO is the name of a repository in
-    backstay.toml, the key configured for it becomes a recipient.
+    Backups are encrypted to at least two keys (recipients), so you can still restore if you lose one. One of the keys
+    is kept offline. The recovery kit is shown only once: print it and store it in a safe place. If REPO is the name of
+    a repository in backstay.toml, the key configured for that repository becomes a recipient.
 
     For scheduled backups, use `backstay config init`, which also creates the repositories, or `backstay config add`.
     """
@@ -166,8 +167,8 @@ def command(
         for path in filter(None, (new_identity, recovery_kit)):
             if file_status.exists(path):
                 call.reporting.warn(
-                    f"backstay wrote private keys to `{path}` before the error occurred. If the repository was "
-                    "created despite the error, it needs these keys. Delete the file only if "
+                    f"backstay wrote private keys to `{path}` before the error occurred. The repository may have been "
+                    "created anyway, in which case you need these keys. Delete the file only if "
                     f"`{suggest(OWN, 'backstay list {}', call.location)}` reports that the repository does not exist"
                 )
         raise

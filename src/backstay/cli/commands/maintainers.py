@@ -40,8 +40,9 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
     """Set the maintenance hosts for REPO, which are allowed to delete old backups and run `hold remove`. Each WRITER is the name or
     key of a host.
 
-    backstay then rejects deletions by other hosts; permissions in the storage backend are not changed. Without WRITER, the command
-    lists the permissions of each host. Until you set a maintenance host, every host is allowed to maintain REPO.
+    Once maintenance hosts are set, backstay rejects deletions by other hosts. Permissions in the storage backend are
+    not changed. Without WRITER, the command lists the permissions of each host. Until you set a maintenance host, every
+    host is allowed to maintain REPO.
     """
     with call.opened() as opened:
         trusted = [writer for writer in opened.trust.writers if writer.revoked is None]

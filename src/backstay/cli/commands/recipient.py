@@ -126,8 +126,8 @@ def _kind(recipient: TrustedRecipient) -> str:
 @switch_option("--offline", help="Record that this recipient's private key is kept offline.")
 @switch_option(
     "--only-new",
-    help="Grant access to new backups only, which does not require a private key. A later `recipient rewrap` "
-    "extends the access to existing backups.",
+    help="Grant access to new backups only. This does not require a private key. If you later run `recipient "
+    "rewrap`, the recipient also gains access to existing backups.",
 )
 @copies_argument(most_following=2)
 @click.argument("label")
@@ -205,7 +205,7 @@ def _add(
         )
     return Outcome(
         {**_recipient_plain(recipient), "epochs": count, "failed": failed, "changed": not call.dry_run},
-        f"{word} {label} ({recipient.id}); access to existing backups covers {count} of their daily encryption keys{lost}",
+        f"{word} {label} ({recipient.id}) with access to {count} of the daily keys that encrypt existing backups{lost}",
         ExitStatus.WARNINGS if failed else ExitStatus.OK,
     )
 
@@ -250,8 +250,8 @@ def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...]) -> i
         )
         status = status if call.location else ExitStatus.WARNINGS
     call.reporting.note(
-        "the removed key can still decrypt backups that were copied earlier, as well as deleted object versions kept "
-        "by a bucket"
+        "the removed key can still decrypt any copies of the backups that were made earlier, including old object "
+        "versions in a versioned bucket"
     )
     call.note_other_copies()
     return status
@@ -320,10 +320,10 @@ def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
     them and removed recipients cannot. This includes recipients added with --only-new; --dry-run lists every recipient that would
     gain access.
 
-    Each day's backups are encrypted with a daily key, and each recipient has a small key file that contains an encrypted copy
-    of it. The command only adds and deletes these key files. A removed recipient's key file is kept if it holds the only copy
-    of a daily key or is locked in the storage backend. A removed recipient can still decrypt any backups that it copied
-    earlier. The exit status is 3 if some changes could not be made.
+    Each day's backups are encrypted with a daily key. For each recipient, the repository stores an encrypted copy of
+    that key in a small key file. The command only adds and deletes these key files. A removed recipient's key file is
+    kept if it holds the only copy of a daily key or is locked in the storage backend. A removed recipient can still
+    decrypt any backups that it copied earlier. The exit status is 3 if some changes could not be made.
     """
 
     def work(place: RepositoryPlace) -> Outcome:

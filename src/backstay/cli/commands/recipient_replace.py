@@ -52,16 +52,17 @@ _STAYS_WITH_PERSON = (
 @copies_argument(most_following=None)
 @click.argument("names", nargs=-1, metavar="[KEY]...")
 def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Path, ...], keys: Path | None) -> int:
-    """Replace the recovery kit and operator.key in every repository, or only in REPO, for example when a colleague leaves. The new
-    keys can decrypt all backups. The old keys can no longer decrypt any, and the old kit can no longer add recipients or hosts.
+    """Replace the recovery kit and operator.key in every repository, or only in REPO, for example when a colleague
+    leaves. The new keys can decrypt all backups. The old keys lose access to the backups, and the old kit loses its
+    authority to add recipients or hosts.
 
     To replace only some keys, specify them by the names shown in `recipient list`; `recovery` is the recovery kit. To replace the
     `passphrase` key, add --passphrase, which prompts for the new one. The old keys remain valid until the new keys have
     successfully decrypted the backups. Backup data is not rewritten.
 
-    Upgrade all hosts first, because backstay 0.9.0 and earlier reject a repository whose recovery kit has been replaced. The exit
-    status is 3 if an old key can still decrypt some data. If the command is interrupted, or when an unreachable repository is
-    available again, rerun the same command.
+    Upgrade all hosts first, because backstay 0.9.0 and earlier reject a repository whose recovery kit has been
+    replaced. The exit status is 3 if an old key can still decrypt some data. If the command is interrupted, run it
+    again. If a repository was unreachable, rerun the command once the repository is available.
     """
     kits = Kits(root_key)
     copies = call.all_copies()
@@ -107,8 +108,8 @@ def _report_other_repositories(
     done = read_kit_file(file).locations
     if others := [location for kit in kits.given for location in kit.locations if location not in done]:
         call.reporting.note(
-            f"the old recovery kit also lists {enumerated(others)}. To replace the keys there, rerun this command "
-            f"with the configuration for each location and add `{fragment('--keys {}', directory)}`"
+            f"the old recovery kit also lists {enumerated(others)}. To replace the keys in each of these locations, "
+            f"rerun this command with that location's configuration and add `{fragment('--keys {}', directory)}`"
         )
 
 
@@ -153,7 +154,8 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
     stays = list(_STAYS_WITH_PERSON)
     if versioned := enumerated(name for name, result in results.items() if result.keeps_versions):
         stays.append(
-            f"earlier backups in {versioned}, as long as they can read the bucket's deleted object versions under keys/"
+            f"earlier backups in {versioned}, if they can still read the old versions of the deleted objects under "
+            "keys/ in the bucket"
         )
     if is_complete:
         rows.append(
@@ -173,7 +175,7 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
 
 def _advice(key: NewKey) -> str:
     if key.recipient.offline:
-        return f"{key.file} is for emergencies: print it and store it securely"
+        return f"{key.file} is for emergency recovery: print it and store it securely"
     return f"{key.file}: install it wherever the old key is used, including maintenance hosts"
 
 
@@ -182,9 +184,9 @@ def _remains(plan: ReplacementPlan, results: Mapping[str, Replaced], call: Repos
     for name, result in results.items():
         if result.unopened:
             yield (
-                f"some backups in {name} are still accessible with the old keys, because the new keys cannot decrypt "
-                f"{counted(len(result.unopened), 'daily encryption key')}. Keep the old keys, and run this command "
-                "again with an --identity that can decrypt all backups"
+                f"the new keys cannot decrypt {counted(len(result.unopened), 'daily encryption key')} in {name}, so "
+                "some backups still depend on the old keys. Keep the old keys and run this command again with an "
+                "--identity that can decrypt all backups"
             )
         if result.locked:
             yield (
@@ -194,8 +196,9 @@ def _remains(plan: ReplacementPlan, results: Mapping[str, Replaced], call: Repos
             )
     for setting in settings_with(plan.old, call.access.find_configuration()):
         yield (
-            f"an old key is listed in {setting} in backstay.toml, so it can also decrypt new files. Replace it with "
-            "the new public key from `backstay recipient list`, and keep the old key for decrypting existing files"
+            f"an old key is still listed in {setting} in backstay.toml and can therefore decrypt new files. Replace "
+            "that entry with the new public key from `backstay recipient list`. Keep the old private key to decrypt "
+            "existing files"
         )
 
 

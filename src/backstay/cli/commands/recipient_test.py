@@ -72,7 +72,7 @@ def command(call: RepositoryCall, *, root_key: Path | None) -> int:
     foreign = [name for name in first.foreign if all(name in test.foreign for test in tests.values())]
     for name in foreign:
         call.reporting.warn(
-            f"{name} cannot decrypt any backups, because it does not contain the key of any of this repository's recipients"
+            f"{name} cannot decrypt any backups, because it does not match any recipient of this repository"
         )
     call.show(_as_data(first), lambda: _table(tests))
     warn_of_failures(copies, call.reporting, "was not tested")

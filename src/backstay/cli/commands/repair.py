@@ -47,15 +47,16 @@ from backstay.text.escapes import escaped
     "source",
     default="",
     metavar="FILE|DIR|live",
-    help="The source for the full backup. Default: the running etcd specified by backstay.toml or --endpoints.",
+    help="The source from which to take the new full backup. Default: the running etcd specified by backstay.toml or "
+    "--endpoints.",
 )
 @click.option(
-    "--cluster", default="", metavar="NAME", help="The cluster to take the full backup of, if REPO contains several."
+    "--cluster", default="", metavar="NAME", help="The cluster to back up, if REPO contains several clusters."
 )
 @switch_option(
     "--versions-checked",
-    help="Confirm that you have manually searched the bucket for older versions of the missing files. If backstay "
-    "cannot list object versions, it requires this confirmation before it records files as lost.",
+    help="Confirm that you have manually searched the bucket for older versions of the missing files. When backstay "
+    "cannot list object versions, this confirmation is required before files are recorded as lost.",
 )
 @switch_option(
     "--upgrade-format",
@@ -81,10 +82,11 @@ def command(
     """Repair REPO: read every file, replace corrupt files with intact ones, record unrecoverable data as lost, and take a full
     backup.
 
-    Run this command on a host that takes backups. Replacement files are taken from that host, from older object versions in an S3
-    bucket, and from --copy. With --identity, entire backups can also be recovered from the other repositories in backstay.toml.
-    Before recording anything as lost, the command lists it and asks for confirmation. It does not destroy any data: replaced files
-    are kept in the `quarantine` directory, and lost backups are only marked for deletion.
+    Run this command on a host that takes backups. Replacement files are taken from that host, from older object
+    versions in an S3 bucket, and from --copy. With --identity, entire backups can also be recovered from the other
+    repositories in backstay.toml. The command lists any unrecoverable data and asks for confirmation before recording
+    it as lost. A repair does not destroy any data: replaced files are kept in the `quarantine` directory, and lost
+    backups are only marked for deletion.
 
     The exit status is 4 if some corruption remains. It is 3 if a new backup could not be taken, if the next backup would fail, or
     if etcd has lost data.
@@ -138,8 +140,9 @@ def _warn_before_write_off(call: RepositoryCall, planned: PlannedRepair, *, vers
             where=planned.repository.store.location,
             why="backstay cannot list object versions in this storage backend. The repair would do the following:\n\n"
             f"{_plan_text(planned)}",
-            next_step="restore the files with the storage provider's tools, or on S3 grant s3:ListBucketVersions and "
-            "s3:GetObjectVersion, and then run the command again. If no older versions exist, add --versions-checked",
+            next_step="restore the files with the storage provider's tools and run the command again. On S3, you can "
+            "instead grant backstay s3:ListBucketVersions and s3:GetObjectVersion. If no older versions exist, add "
+            "--versions-checked",
         )
     lost = {point.id for point in planned.plan.write_off}
     for hold in () if planned.plan.lost_holds else read_holds(planned.repository):

@@ -87,13 +87,15 @@ def command(
     """Restore deleted keys from SOURCE into a running etcd. Use --endpoints and the other connection options to select the target
     etcd.
 
-    By default, each missing key is restored to its last value, taken from etcd's revision history, the change archive or the
-    backups. To restore from a specific point instead, use --at or specify a file as SOURCE. For a prefix, the command restores
-    from the point just before the missing keys were deleted. If there were several deletions, or if --overwrite is given, it
-    prompts you to choose a restore point; with --yes, it exits instead and prints the --at value for each candidate.
+    By default, each missing key is restored to its last value, taken from etcd's revision history, the change archive
+    or the backups. To restore from a specific point instead, use --at or specify a file as SOURCE. For a prefix, the
+    command restores from the point just before the missing keys were deleted. If there were several deletions, or if
+    --overwrite is given, you are asked to choose a restore point. With --yes, the command prints the --at value for
+    each candidate and exits instead of asking.
 
-    Existing keys that differ from the backup are left unchanged, and the exit status is then 3; to replace one, specify it with
-    --overwrite. A key that another client writes during the restore is never overwritten. Kubernetes keys are rejected.
+    Existing keys that differ from the backup are left unchanged, and the exit status is then 3. To replace such a key,
+    use --overwrite KEY. A key that another client writes during the restore is never overwritten. Kubernetes keys are
+    rejected.
 
     To restore Kubernetes objects, use `backstay kube restore`; to restore an entire etcd cluster, use `backstay recover`.
     """

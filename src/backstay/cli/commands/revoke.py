@@ -39,8 +39,8 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
     "since",
     multiple=True,
     metavar="BACKUP",
-    help="The ID of the first backup that should no longer be trusted. Backup IDs have the form SERIES-NUMBER. If "
-    "the host's backups have several SERIES prefixes, repeat the option for each prefix.",
+    help="The ID of the first backup that should no longer be trusted, in the form SERIES-NUMBER. If the host's "
+    "backups belong to several series, repeat this option for each series.",
 )
 @copies_argument(most_following=1)
 @click.argument("writer")
@@ -128,7 +128,7 @@ def _first_revoked(since: Iterable[str]) -> dict[str, int]:
                 where="--from",
                 next_step=advice("copy the full ID from `backstay list REPO`")
                 if found is None
-                else "pass only the ID of the oldest of these backups to --from",
+                else "specify --from only once for these backups, with the ID of the oldest one",
             )
         positions[found[1]] = int(found[2])
     return positions

@@ -158,9 +158,9 @@ def _broken_text(report: BreakReport, *, is_done: bool) -> str:
 def empty(call: Call, *, member: str, directory: Path | None, name: str | None) -> None:
     """Kill MEMBER (a name or number) and move its data aside, to simulate a replaced disk.
 
-    Only data created by `backstay cluster up` can be moved; `cluster down --purge` deletes the moved data. A member that has lost
-    its data must not be restarted directly, because it has no record of its votes in leader elections. `backstay cluster up`
-    removes it and adds it back as a new member.
+    Only data created by `backstay cluster up` can be moved; `cluster down --purge` deletes the moved data. Do not
+    restart the member directly, because it no longer has a record of how it voted in leader elections. Instead, run
+    `backstay cluster up`, which replaces it with a new member.
     """
     plan = plan_empty(load_cluster(cluster_directory(directory, name)), member)
     if call.dry_run:

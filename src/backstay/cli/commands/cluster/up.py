@@ -41,13 +41,13 @@ from backstay.snapshot.opened.downloads import shown
     "source",
     type=click.Path(readable=False),
     metavar="DIR|FILE",
-    help="The data to start from: a snapshot file or a stopped member's data directory. The first member uses a data "
-    "directory directly and modifies it.",
+    help="The snapshot file or stopped member's data directory to start from. A data directory is not copied: the "
+    "first member modifies it in place.",
 )
 @switch_option(
     "--tls",
-    help="Use TLS and require peer and client certificates. Enabled by default when --from is a snapshot; disable "
-    "with --tls=false.",
+    help="Use TLS and require peer and client certificates. TLS is enabled by default when --from is a snapshot; use "
+    "--tls=false to disable it.",
 )
 @click.option(
     "--etcd",
@@ -146,7 +146,7 @@ def report_text(report: UpReport) -> str:
     """The running cluster, and commands to paste."""
     cluster = report.cluster
     count = len(cluster.members)
-    agreement = "not checked: authentication is enabled and --user was not specified"
+    agreement = "not checked, because authentication is enabled and --user was not specified"
     if report.hash is not None:
         agreement = f"{report.hash} at revision {report.revision}, identical on {count} of {count} members"
         agreement += " and in the source" if report.is_proven else ""

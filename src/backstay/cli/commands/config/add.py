@@ -64,10 +64,10 @@ def command(
 ) -> None:
     """Create an additional repository and add it to backstay.toml, so that future backups are also stored there.
 
-    The new repository uses the same keys as the cluster's first repository, such as operator.key and the recovery kit. You need
-    these keys on this host only if the recovery kit has been replaced. The command rewrites the recovery kit to include the new
-    location, or writes an additional kit if the existing one is not available. Run the command on a host that takes backups.
-    The storage credentials, which can differ from those of the other repositories, are saved in
+    The new repository uses the same keys as the cluster's first repository, such as operator.key and the recovery kit.
+    You need these keys on this host only if the recovery kit has been replaced. The command rewrites the recovery kit
+    to include the new location, or writes an additional kit if the existing one is not available. Run the command on a
+    host that takes backups. Each repository can have different storage credentials, which are saved in
     /etc/backstay/backstay-CLUSTER.env for the systemd timer.
     """
     given_file = chosen_file(config)
@@ -86,8 +86,8 @@ def command(
     existing = setup_keys(chosen.repositories, of_others, call.reporting, root_key, searched)
     if existing is None:
         raise errors.KeyUnavailable(
-            f"cannot reuse the existing keys, because no encrypted repository of `{chosen.name}` that this user "
-            "writes to is reachable",
+            "cannot reuse the existing keys, because backstay could not reach an encrypted repository that this user "
+            f"backs up `{chosen.name}` to",
             next_step=advice(
                 "run the command with sudo on a host that takes backups. Alternatively, {}", advice(_BY_HAND)
             ),
@@ -125,7 +125,7 @@ def command(
         with locked_directory(file.parent):  # an editor or `copy --switch` may have changed the file in the meantime
             rewrite(LocalDisk(), file, _extended_text(file, chosen.name, name, location, model.identity).encode())
         tell_shared_disk({name: location}, host_root(call.environment), call.reporting)
-        rows.append(("Move off host", f"{kit} is for emergencies: print it and store it securely"))
+        rows.append(("Move off host", f"{kit} is your emergency recovery kit: print it and store it securely"))
         ending = "\n  ".join(["Next:", *next_commands(given_file, chosen.name, credentials.unsaved)])
     result = {
         "file": str(file),

@@ -48,9 +48,10 @@ def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
     """Validate FILE, or the default configuration file, and list every error with its line number, the expected value and a
     suggested fix.
 
-    If a repository's `identity` key file is on this host, the command checks that it matches the repository; this is the only
-    check that connects to a repository. It warns if a Kubernetes cluster's backups would omit the control-plane files or the
-    changes between backups. The exit status is 2 if there are errors, and 3 if --test-alert could not send its message.
+    If a repository's `identity` key file is on this host, the command checks that the key matches the repository. No
+    other check connects to a repository. The command also warns if a Kubernetes cluster's backups would omit the
+    control-plane files or the changes between backups. The exit status is 2 if there are errors, and 3 if --test-alert
+    could not send its message.
     """
     if file_status.is_dir(Path(file or config)) and (file or config):
         if test_alert:
@@ -95,8 +96,8 @@ def _wrong_references(path: Path, configuration: Configuration, call: Call) -> I
     if any(map(is_secret, configuration.receivers)) and path.stat().st_mode & (stat.S_IRGRP | stat.S_IROTH):
         deploy = suggest(OWN, "sudo backstay deploy systemd --start")
         call.reporting.warn(
-            f"{path}: the secret in `alert` is readable by other users. Run `{deploy}` to move it to a file with mode "
-            '0600, or move it yourself and set alert = "file:PATH"'
+            f"{path}: other users can read the secret in `alert`. Run `{deploy}` to move the secret to a file with "
+            'mode 0600, or create that file yourself and set alert = "file:PATH"'
         )
     for problem in resolve_receivers(configuration.receivers).unresolved:
         if problem.is_denied:

@@ -122,8 +122,8 @@ def _given_counts(
 @click.option(
     "--no-archive",
     is_flag=True,
-    help="Keep only backups, without a change archive for point-in-time recovery. By default, scheduled runs also "
-    "archive every change and keep it for seven days.",
+    help="Disable the change archive, which is used for point-in-time recovery, and keep only backups. By default, "
+    "scheduled runs also archive all changes and keep them for seven days.",
 )
 @_count_options
 @click.option(
@@ -173,11 +173,13 @@ def command(
     Afterwards, run `backstay deploy systemd --start` to start taking backups. The host will also run a daily restore test and
     delete expired backups.
 
-    The command also writes operator.key and, for each repository, a copy of the recovery kit. These files can decrypt the backups,
-    so move them off this host; the daily restore test does not need them. Existing files are never overwritten, and rerunning the
-    command with the same options has no effect. Without --to, the command prompts for the settings. With --alert, it sends a test
-    message and saves any webhook URL in a separate file that only you can read. Storage credentials are saved in
-    /etc/backstay/backstay-CLUSTER.env for the systemd timer.
+    The command also writes operator.key and, for each repository, a copy of the recovery kit. These files can decrypt
+    the backups, so move them off this host; the daily restore test does not need them. Existing files are never
+    overwritten, and rerunning the command with the same options has no effect. Without --to, the command prompts for
+    the settings.
+
+    With --alert, the command sends a test message and saves any webhook URL in a separate file that only you can read.
+    Storage credentials are saved in /etc/backstay/backstay-CLUSTER.env for the systemd timer.
 
     To create only a repository, or to choose its keys yourself, use `backstay init`.
     """
@@ -348,8 +350,9 @@ def _note_what_lacks(call: Call, setup: _Setup, *, has_password: bool, needs_no_
         call.reporting.note(f"{missing}. Set it in the BACKSTAY_PASSWORD environment variable")
     elif setup.settings.user and (setup.credentials.unsaved or not has_password):
         call.reporting.note(
-            f"{missing}. Set it in the BACKSTAY_PASSWORD environment variable for the next command (with `sudo`, add "
-            "--preserve-env=BACKSTAY_PASSWORD); `deploy systemd` saves it for all future backups"
+            f"{missing}. Set the password in the BACKSTAY_PASSWORD environment variable before you run the next "
+            "command (with `sudo`, add --preserve-env=BACKSTAY_PASSWORD). `deploy systemd` saves the password for "
+            "future backups"
         )
     for finding in setup.lacking:
         if finding.severity is Severity.NOTE:
@@ -402,7 +405,7 @@ def _asked(cluster: str, tier: str, alert: tuple[str, ...]) -> tuple[tuple[str, 
     if not sys.stdin.isatty():
         raise errors.Usage(
             "--to is required",
-            why="--to specifies where to store backups, and no terminal is available to prompt for it",
+            why="--to is required when running non-interactively, because backstay cannot ask where to store backups",
             next_step="add `--to /mnt/backups`, or another location such as `--to s3://bucket/etcd`",
         )
     location = click.prompt("Backup location (a directory, s3://bucket/prefix or sftp://user@host/directory)", err=True)

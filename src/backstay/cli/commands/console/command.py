@@ -62,10 +62,10 @@ def command(
 ) -> None:
     """Open a web console for browsing a cluster's backups and the objects and changes stored in them.
 
-    SOURCE can be a repository, a snapshot file, a directory of snapshots, a data directory or `live`. If it is omitted, the console
-    shows all clusters in backstay.toml. --config also accepts a directory of configuration files. The console is read-only and
-    accessible only from this host. To access it from your workstation, run the printed ssh command there. Press Ctrl-C to stop the
-    console.
+    SOURCE can be a repository, a snapshot file, a directory of snapshots, a data directory or `live`. If it is omitted,
+    the console shows all clusters in backstay.toml. --config also accepts a directory of configuration files. The
+    console is read-only and accessible only from this host. For remote access, run the printed ssh command on your
+    workstation. Press Ctrl-C to stop the console.
     """
     release = Release.parse(kube.kubernetes_version) if kube.kubernetes_version else None
     settings = Settings(Revision(0), kube.decryption(), release, kube.prefixes)
@@ -135,7 +135,7 @@ async def _serve(
 async def _listen(console: Console, call: Call, port: int | None) -> int:
     if (of_lab := claim_socket(call.environment)) is not None:
         if port:
-            call.reporting.note("--port is ignored, because only one port of a lab is reachable from a browser")
+            call.reporting.note("--port is ignored inside a lab, because only one port is reachable from a browser")
         return await console.listen_on(of_lab)
     try:
         return await console.listen(_PORT if port is None else port)

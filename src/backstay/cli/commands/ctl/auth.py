@@ -98,7 +98,10 @@ _LISTED = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.PROTOBUF, EtcdFormat.Y
     default=True,
     help="Prompt for the password (the default). With --interactive=false, read it from standard input.",
 )
-@text("--new-user-password", help="The new user's password; if set, the argument must contain only the name.")
+@text(
+    "--new-user-password",
+    help="The new user's password. If you use this option, pass only the user name as the argument.",
+)
 @flag("--no-password", help="Create a user without a password, for certificate authentication only.")
 def add_user(*, ctl: Ctl, words: tuple[str, ...], interactive: bool, new_user_password: str, no_password: bool) -> None:
     """Add a user."""

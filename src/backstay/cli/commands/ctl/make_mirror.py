@@ -48,7 +48,10 @@ REPORT_SECONDS = 30.0
 @text("--dest-cert", help="The client certificate for the destination.", metavar="FILE")
 @text("--dest-key", help="The private key for the destination's client certificate.", metavar="FILE")
 @text("--dest-user", help="The user name for etcd authentication at the destination.", metavar="NAME[:PASSWORD]")
-@text("--dest-password", help="The password for the destination; if set, --dest-user must contain only the name.")
+@text(
+    "--dest-password",
+    help="The password for the destination cluster. If you use this option, pass only the user name to --dest-user.",
+)
 @flag("--dest-insecure-transport", default=True, help="Allow connections to the destination without TLS (the default).")
 def command(
     *,

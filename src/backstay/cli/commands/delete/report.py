@@ -124,7 +124,10 @@ class DeletionReport:
         sharing = {name for one in shared for name in one.backups}
         ids = [backup.first.id for backup in self.copies.backups if any(map(backup.has_id, sharing))]
         if 0 < len(ids) <= _MOST_IDS and not any(one.is_held for one in shared):
-            yield "To remove the shared files as well, take a new full backup and delete the backups that depend on them:"
+            yield (
+                "To remove the shared files as well, take a new full backup, then delete the backups that depend on "
+                "those files:"
+            )
             yield f"  {_backup_command(self.copies, self.repository, self.backups[0].first.cluster)}"
             yield f"  {suggest(OWN, 'backstay delete {}', self._with_repository(ids))}"
 
@@ -132,8 +135,8 @@ class DeletionReport:
         hosts = dict.fromkeys(host for plan in self.plans.values() for host in plan.other_hosts)
         if hosts:
             yield (
-                "Other hosts treat this deletion as a possible attack and will warn about it until the files are "
-                "removed. To confirm it on those hosts, run:"
+                "Other hosts will report this deletion as a possible attack until the files are removed. To confirm "
+                "that the deletion is intentional, run this on those hosts:"
             )
         for host in hosts:
             yield f"  {on_host(host, suggest(OWN, 'sudo backstay delete {} --yes', self._arguments))}"
@@ -161,18 +164,16 @@ def _remainder_text(remainder: Remainder) -> str:
             )
         case Holder.LATER_BACKUPS:
             subject = counted(count, "later backup contains", "later backups contain")
-            return (
-                f"{subject} any of this data that was still in etcd or its revision history, and will be kept {until}."
-            )
+            return f"{subject} the parts of this data that were still in etcd or its revision history, and will be kept {until}."
         case Holder.EARLIER_BACKUPS:
             return (
-                f"{counted(count, 'earlier backup contains', 'earlier backups contain')} any of this data that "
+                f"{counted(count, 'earlier backup contains', 'earlier backups contain')} the parts of this data that "
                 f"already existed at the time, and will be kept {until}."
             )
         case Holder.ARCHIVE:
             return (
-                f"The change archive keeps every value that was written, {until}. However, points in time just before "
-                "and after this backup may no longer be restorable."
+                f"The change archive also contains every value that was written and will be kept {until}. However, "
+                "you may no longer be able to restore to a time just before or after this backup."
             )
 
 

@@ -48,7 +48,8 @@ def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceO
     if not deployment.service_namespace:
         if service != ServiceOptions():
             raise errors.Usage(
-                "an option for etcd behind a Service was given, but none of the endpoints is a Service name",
+                "you specified an option that applies only when etcd is accessed through a Kubernetes Service, but "
+                "none of the endpoints is a Service name",
                 next_step="in backstay.toml, specify the endpoint as http://SERVICE.NAMESPACE.svc:2379",
             )
         return None
@@ -62,7 +63,7 @@ def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceO
             raise _refusal(f"{path} would not be available in the pods", f"add --{name}-secret SECRET/KEY")
     if len(deployment.places) != bool(service.backups_claim):
         raise _refusal(
-            "a repository in a directory must be stored on a PVC, and the PVC can hold only one such repository",
+            "a directory repository must be stored on a PVC, and only one directory repository is supported",
             "specify the PVC with --backups-claim, or use only buckets",
         )
     for authority in deployment.authorities:
@@ -175,8 +176,8 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
 @click.option(
     "--cluster-dns",
     is_flag=True,
-    help="Use the cluster DNS so that the pods can resolve Service names. If the cluster DNS is down, the pods then "
-    "cannot resolve any names.",
+    help="Use the cluster DNS so that the pods can resolve Service names. With this option, all name resolution in "
+    "the pods fails while the cluster DNS is down.",
 )
 @click.option("--openshift", is_flag=True, help="Add the SecurityContextConstraints that the pods need on OpenShift.")
 @click.option(
@@ -209,37 +210,37 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
     "--cacert-secret",
     default="",
     metavar="SECRET/KEY",
-    help="For etcd behind a Service, the Secret and key containing the `cacert` file from backstay.toml.",
+    help="If etcd is behind a Service, the Secret and key that contain the CA certificate (`cacert` in backstay.toml).",
 )
 @click.option(
     "--cert-secret",
     default="",
     metavar="SECRET/KEY",
-    help="For etcd behind a Service, the Secret and key containing the `cert` file.",
+    help="If etcd is behind a Service, the Secret and key that contain the client certificate (`cert` in backstay.toml).",
 )
 @click.option(
     "--key-secret",
     default="",
     metavar="SECRET/KEY",
-    help="For etcd behind a Service, the Secret and key containing the `key` file.",
+    help="If etcd is behind a Service, the Secret and key that contain the client's private key (`key` in backstay.toml).",
 )
 @click.option(
     "--etcd-image",
     default="",
     metavar="REF",
-    help="For etcd behind a Service, the etcd image to use for restore tests.",
+    help="The etcd image to use for restore tests. Applies only if etcd is behind a Service.",
 )
 @click.option(
     "--backups-claim",
     default="",
     metavar="NAME",
-    help="For etcd behind a Service, the existing PVC that holds a directory repository.",
+    help="The existing PVC on which to store a directory repository. Applies only if etcd is behind a Service.",
 )
 @click.option(
     "--storage-class",
     default="",
     metavar="NAME",
-    help="For etcd behind a Service, the StorageClass of the PVC that holds backstay's state directory.",
+    help="The StorageClass for the PVC that stores backstay's state directory. Applies only if etcd is behind a Service.",
 )
 @click.option(
     "--run-as",
@@ -247,7 +248,7 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
     default=SERVICE_USER,
     show_default=True,
     metavar="UID",
-    help="For etcd behind a Service, the user that the pods run as.",
+    help="The user to run the pods as. Applies only if etcd is behind a Service.",
 )
 @directory_option
 @click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
@@ -287,11 +288,13 @@ def cronjob(
 ) -> None:
     """Print the manifests for an in-cluster backup CronJob, including its ServiceAccount and ConfigMap, for `kubectl apply -f -`.
 
-    CLUSTER is the name of a cluster in backstay.toml. That file is embedded in the ConfigMap, with each webhook URL replaced by a
-    reference to a Secret. The pod runs on the etcd nodes, reads the certificates from its node, and stores its state and local
-    backups there. The output does not include Secrets; its header comment shows how to create the ones that the pod needs. The
-    command does not apply the manifests. If backstay.toml sets `archive` for the cluster, the output also includes a Deployment for
-    continuous archiving.
+    CLUSTER is the name of a cluster in backstay.toml. That file is embedded in the ConfigMap, with each webhook URL
+    replaced by a reference to a Secret. The pod runs on the etcd nodes, reads the certificates from its node, and
+    stores its state and local backups there.
+
+    The command only prints the manifests and does not apply them. A comment at the top of the output shows how to
+    create the Secrets that the pod needs, which are not included. If backstay.toml sets `archive` for the cluster, the
+    output also includes a Deployment for continuous archiving.
 
     If etcd is behind a Service (http://NAME.NAMESPACE.svc:2379), the backup runs as an ordinary pod in that namespace. The pod
     complies with the `restricted` Pod Security level and mounts its files from Secrets and PVCs.
@@ -401,7 +404,7 @@ def _tell_changes_at_risk(options: PodOptions, deployment: Deployment, reporting
     if not deployment.keeps_changes:
         return
     pause = longest_pause(options.schedule or cron_text(deployment.timer_minutes))
-    at_risk = f"up to {span_text(deployment.rpo)} of changes could be lost despite `keep_changes`"
+    at_risk = f"up to {span_text(deployment.rpo)} of changes could be lost even though `keep_changes` is enabled"
     if pause >= _HISTORY_OF_KUBERNETES:
         reporting.warn(
             f"{at_risk}, because the pods start up to {span_text(pause)} apart and Kubernetes compacts etcd's history "
@@ -420,9 +423,9 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
         return
     if deployment.schedule:
         reporting.warn(
-            f"backstay.toml schedules backups {deployment.schedule}. --schedule only sets how often the CronJob "
-            "checks whether a backup is due, and infrequent checks delay backups and retries. To avoid this, omit "
-            "--schedule"
+            f"backstay.toml schedules backups {deployment.schedule}. The --schedule option only controls how often "
+            "the CronJob checks whether a backup is due. Infrequent checks delay backups and retries, so consider "
+            "omitting --schedule"
         )
         return
     if times := first_times(schedule):

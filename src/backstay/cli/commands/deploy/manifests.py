@@ -52,7 +52,8 @@ def manifests_heading(deployment: Deployment, options: PodOptions, alert_keys: M
         ]
     if alert_keys:
         lines += [
-            "Create this Secret with the alert receivers; replace each `...` with the matching entry of `alert`:",
+            "Create this Secret for the alert receivers, replacing each `...` with the corresponding `alert` entry "
+            "from backstay.toml:",
             f"  {create_alerts_secret(options, alert_keys)}",
         ]
     if options.signing_key_secret:
@@ -71,7 +72,7 @@ def manifests_heading(deployment: Deployment, options: PodOptions, alert_keys: M
         )
     if "sftp" in deployment.credentials:
         lines.append(
-            "The image built by `make image` does not support SFTP. Install backstay's `sftp` extra in it, or use "
+            "The image built by `make image` does not support SFTP. Add backstay's `sftp` extra to the image, or use "
             "`deploy systemd`."
         )
     if not options.node and options.service is None:

@@ -72,15 +72,15 @@ lazy from backstay.remote.rollout import Rollout, ThisMachine
 @click.option(
     "--metrics-dir",
     metavar="DIR",
-    help="The node_exporter textfile collector directory (*.prom files) on the target host; overrides `metrics_dir` "
-    "in backstay.toml. Pass an empty DIR to undo an earlier --metrics-dir.",
+    help="The node_exporter textfile collector directory (*.prom files) on the target host. Overrides `metrics_dir` "
+    "in backstay.toml. Pass an empty string to clear a previously set value.",
 )
 @click.option(
     "--identity",
     default="",
     metavar="FILE",
-    help="The path of the private key on the target host that decrypts backups. Adds systemd units that run restore "
-    "tests and delete expired backups.",
+    help="The path on the target host to the private key that decrypts backups. This option adds systemd units that "
+    "run restore tests and delete expired backups.",
 )
 @click.option(
     "--start",
@@ -97,9 +97,9 @@ lazy from backstay.remote.rollout import Rollout, ThisMachine
     type=click.Path(path_type=Path),
     multiple=True,
     metavar="FILE",
-    help="A recovery kit, used to create new repositories and to authorise new hosts to write to them. If you repeat "
-    "this option, the first kit is used to create repositories. Any kits stored next to backstay.toml are used "
-    "automatically to authorise hosts.",
+    help="The recovery kit to use for creating repositories and authorising new hosts. May be repeated, in which "
+    "case new repositories use the first kit. To authorise hosts, backstay also tries any kits stored next to "
+    "backstay.toml.",
 )
 @click.option(
     "--recipient",
@@ -129,20 +129,22 @@ def systemd(
 ) -> ExitStatus:
     """Print a systemd service and timer that back up CLUSTER as configured in backstay.toml. With --start, install and start them.
 
-    --start either brings the host in line with backstay.toml or fails without making changes. With --root-key, it also creates
-    new repositories and authorises new hosts to write to them. It never recreates a lost repository or reauthorises a revoked
-    host. The command is idempotent, and --dry-run shows the pending changes. The exit status is 3 if the first backup produces
-    a warning or is not stored in every repository.
+    With --start, the command updates the host to match backstay.toml, or makes no changes if it fails. With --root-key,
+    it also creates new repositories and authorises new hosts to write to them. It never recreates a lost repository or
+    reauthorises a revoked host. The command is idempotent, and --dry-run shows the pending changes. The exit status is
+    3 if the first backup produces a warning or is not stored in every repository.
 
     Storage and Vault credentials are saved in /etc/backstay/backstay-CLUSTER.env, which only root can read. The first run with
     --start copies them from the current environment. To replace a credential later, set the repository-specific environment
     variable, such as AWS_ACCESS_KEY_ID_FOR_FAR. If backstay.toml sets `archive` for the cluster, a second service archives changes
     continuously.
 
-    If `alert` in backstay.toml contains a webhook URL, --start moves it to a file that only root can read. If
-    /etc/backstay/backstay.toml does not exist, --start creates it as a link to your configuration so that every command can find
-    it. If the units already exist, their --metrics-dir, --state-dir and --identity values are kept unless you override them on the
-    command line or in backstay.toml.
+    If `alert` in backstay.toml contains a webhook URL, --start moves the URL to a file that only root can read. It also
+    links /etc/backstay/backstay.toml to your configuration, unless that path already exists, so that every command can
+    find the configuration.
+
+    If the units already exist, their --metrics-dir, --state-dir and --identity values are kept unless you override them
+    on the command line or in backstay.toml.
 
     With --hosts, backstay.toml is also copied to each host, and each host gets a separate signing key. The recovery kits stay on
     this machine. With --start, --config can be a directory of configuration files. To deploy several clusters, specify each host as

@@ -52,7 +52,7 @@ def remove_units(call: Call, deployment: Deployment, directory: Path | None, con
         ("Settings", str(config)),
         (
             "State",
-            f"{state}, which contains this host's keys and logs, and the removed units in "
+            f"{state}, which contains this host's keys and logs; the removed units are saved there in "
             f"{StateDirectory(state).removed_units.name}/",
         ),
         *(("Credentials", file) for file in credentials),

@@ -43,7 +43,7 @@ MESSAGES: tuple[Message, ...] = (
     ),
     Message(
         ("mirror pod ... already exists", "etcd.yaml ... no effect", "manifest ... no effect"),
-        "A second file in the manifest directory defines the same pod, and the kubelet is using that file.",
+        "Two files in the manifest directory define the same pod, and the kubelet is using the wrong one.",
         "ls -A /etc/kubernetes/manifests",
         "move the duplicate out of the manifest directory",
         "manifest-copy",
@@ -57,8 +57,8 @@ MESSAGES: tuple[Message, ...] = (
             "not empty or could not be read",
             "data-dir ... exists",
         ),
-        "The etcd restore tool rejected the operation. The file is corrupt or is not a snapshot, or the target "
-        "directory is left over from a failed restore.",
+        "The etcd restore tool failed. Possible causes are a corrupt file, a file that is not a snapshot, or a "
+        "target directory left over from a failed restore.",
         "backstay snapshot verify FILE",
         "use a different copy of the backup, or restore into a new directory",
         "restore-refused",
@@ -145,14 +145,15 @@ MESSAGES: tuple[Message, ...] = (
     ),
     Message(
         (*PHRASES[EventKind.LATE_HEARTBEAT], "server is likely overloaded"),
-        "The leader was delayed by a slow disk, or because its process was paused or starved of CPU time.",
+        "The leader was delayed because its disk was slow, or because its process was paused or starved of CPU time.",
         "sudo backstay doctor",
         "if this happens often, fix the cause that doctor reports",
         "unknown",
     ),
     Message(
         (*PHRASES[EventKind.SLOW_REQUEST], "waiting for ReadIndex response", "timed out waiting for read index"),
-        "A request was delayed by the disk, CPU, network or other expensive requests. The message does not indicate which.",
+        "A request was delayed by the disk, CPU, network or other expensive requests. The message does not identify "
+        "the cause.",
         "sudo backstay doctor",
         "if this happens often, fix the cause that doctor reports",
         "unknown",
@@ -206,7 +207,8 @@ MESSAGES: tuple[Message, ...] = (
         "This message has many possible causes, including the wrong URL scheme, the wrong port, a missing "
         "certificate and loss of quorum.",
         "backstay doctor",
-        "check the following in order: the https scheme, the port, the three certificate files and quorum",
+        "check, in this order, that the URL uses https, that the port and the three certificate files are correct, "
+        "and that the cluster has quorum",
         "deadline-exceeded",
     ),
     Message(

@@ -61,13 +61,13 @@ class DiffFormat(Enum):
     "--at-a",
     default=None,
     metavar="BACKUP",
-    help="The backup to read from A, or a revision number if A is not a repository.",
+    help="The backup to read from source A. If A is not a repository, specify a revision number.",
 )
 @click.option(
     "--at-b",
     default=None,
     metavar="BACKUP",
-    help="The backup to read from B, or a revision number if B is not a repository.",
+    help="The backup to read from source B. If B is not a repository, specify a revision number.",
 )
 @click.option(
     "--from", "first", type=click.IntRange(min=1), help="The older revision when comparing two revisions of A."

@@ -109,10 +109,12 @@ def command(
 ) -> int | None:
     """Export the objects in SOURCE as YAML for `kubectl apply`, in dependency order.
 
-    Objects that a cluster creates automatically are skipped unless you specify them: workload pods, events, leases, tokens
-    and the API server's default objects. Skipped objects are listed on stderr with the reason. CustomResourceDefinitions must
-    exist before their custom resources, so either apply the output twice or apply its directories one at a time. The exit
-    status is 3 if SOURCE does not contain any objects that match the specified types and namespace.
+    Unless you select them explicitly, the command skips objects that a cluster creates automatically: workload pods,
+    events, leases, tokens and the API server's default objects. They are listed on stderr with the reason.
+
+    CustomResourceDefinitions must exist before their custom resources, so either apply the output twice or apply its
+    directories one at a time. The exit status is 3 if SOURCE does not contain any objects that match the specified
+    types and namespace.
 
     To restore deleted objects to the same cluster, use `backstay kube restore`.
     """
@@ -143,8 +145,8 @@ def command(
             _stream(advice.watched(export))
             if advice.needs_stages:
                 call.reporting.warn(
-                    "the output contains both custom resources and their CustomResourceDefinitions; apply it twice "
-                    "so that the CRDs exist before the custom resources are created",
+                    "the output contains both custom resources and their CRDs; apply the output twice, because the "
+                    "CRDs must exist before the custom resources can be created",
                     code="apply-twice",
                 )
             advice.warn_of_plain_apply(call.reporting)
@@ -194,7 +196,10 @@ def _warn_of_lacks(export: Export, reporting: Reporting, *, has_target: bool) ->
         "target cluster"
     )
     if has_target:
-        what = "the target cluster is missing dependencies of the exported objects, so export the following objects as well"
+        what = (
+            "the exported objects depend on the following objects, which are missing from the target cluster and "
+            "should also be exported"
+        )
     if needed := [f"{reference} (for {needed_by})" for reference, needed_by in export.lacking.items()]:
         more = f" and {len(needed) - _NAMED} more" if len(needed) > _NAMED else ""
         reporting.warn(printable(f"{what}: {', '.join(needed[:_NAMED])}{more}"), code="export-lacks", count=len(needed))
@@ -247,7 +252,7 @@ class _Advice:
         for names, what in (
             (
                 self._large,
-                "client-side `kubectl apply` would fail because the annotation that it adds would be too large",
+                "client-side `kubectl apply` would fail because its last-applied-configuration annotation would be too large",
             ),
             (self._with_nulls, "client-side `kubectl apply` would drop their null fields"),
         ):

@@ -93,10 +93,11 @@ def lost(
     Terminating objects are treated as deleted. Finished Jobs and objects created by controllers are included only if you
     specify their name or type.
 
-    If --from is a repository and --to is `live`, the command selects the starting point from the repository and etcd's revision
-    history. It starts just before the most recent deletion. If you specify an object, or if no objects were deleted, it starts
-    just before the most recent change instead. Use --at to select a different starting point. Without --at, namespaces and CRDs
-    that were deleted in the last seven days are also listed.
+    If --from is a repository and --to is `live`, the command searches the repository and etcd's revision history for a
+    starting point. By default, the comparison starts just before the most recent deletion. If you specify an object, or
+    if no objects were deleted, the comparison starts just before the most recent change instead. Use --at to select a
+    different starting point. Without --at, namespaces and CRDs that were deleted in the last seven days are also
+    listed.
 
     If this host cannot read etcd and you do not specify --to, the comparison ends at the most recently backed-up data, and the
     exit status is 3.
@@ -226,8 +227,8 @@ def _present_source(call: Call, kube: KubeSettings, first: str) -> str:
             return _LIVE
     except errors.BackstayError as problem:
         call.reporting.warn(
-            "etcd cannot be read, so the comparison uses the most recently backed-up data and does not include later "
-            f"changes: {problem.what}",
+            "etcd cannot be read, so the most recently backed-up data is used instead. The comparison does not "
+            f"include later changes: {problem.what}",
             code=problem.kind.code,
         )
     kube.sources.on_omission()

@@ -60,8 +60,8 @@ lazy from backstay.jobs.undelete.request import RestoreRequest
     "--replace",
     multiple=True,
     metavar="TYPE/NAME",
-    help="Remove this object if it blocks the restore, for example because it is a newly created PVC, is stuck in "
-    "Terminating or differs in an immutable field. May be repeated.",
+    help="Remove this object if it blocks the restore. Examples include a newly created PVC, an object stuck in "
+    "Terminating, and an object whose immutable fields have changed. May be repeated.",
 )
 @click.option(
     "--prune",
@@ -77,7 +77,8 @@ lazy from backstay.jobs.undelete.request import RestoreRequest
 @click.option(
     "--kubeconfig",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="The kubeconfig for the running cluster. Default: kubectl's kubeconfig, or else kubeadm's admin.conf.",
+    help="The kubeconfig for the running cluster. By default, backstay uses kubectl's kubeconfig and falls back to "
+    "kubeadm's admin.conf.",
 )
 @click.option("--context", default="", metavar="NAME", help="The kubeconfig context to use.")
 @click.option(
@@ -102,28 +103,35 @@ lazy from backstay.jobs.undelete.request import RestoreRequest
 def command(call: Call, *, source: str, kube: KubeSettings, **options: Any) -> int | None:
     """Restore deleted or changed objects from SOURCE into the running cluster through its API server.
 
-    Restored objects keep their owners, Service addresses and field managers, and custom resources also keep their status.
-    Missing dependencies are restored as well, and PVCs are rebound to their volumes if the volumes still exist. The plan
-    lists the objects that are skipped, such as finished Jobs. The exit status is 0 only if all other objects exist
-    afterwards, including those that controllers must recreate.
+    Restored objects keep their owners, Service addresses and field managers, and custom resources also keep their
+    status. Missing dependencies are restored as well, and PVCs are rebound to their volumes if the volumes still exist.
+    The plan lists the objects that are skipped, such as finished Jobs. The exit status is 0 only if every object that
+    was not skipped exists after the restore, including objects that controllers must recreate.
 
-    Existing objects that differ from the backup are not replaced unless you specify them with --overwrite. Objects that were
-    added since the backup are listed, and are deleted only with --prune. If either kind remains, the exit status is 3. Before
-    an object is replaced or deleted, it is saved in the state directory.
+    Existing objects that differ from the backup are not replaced unless you specify them with --overwrite. Objects that
+    were added since the backup are listed, and are deleted only with --prune. If any changed or added objects remain,
+    the exit status is 3. Before an object is replaced or deleted, a copy is saved in backstay's state directory.
 
-    When you run the command interactively, the plan also includes related changes: it restores objects that your selection
-    refers to, overwrites objects where necessary, and replaces objects that controllers have since created and that block the
-    restore, such as an empty PVC. You can accept the whole plan, restore only the missing objects, or cancel; declining part of
-    the plan is not an error. On its own, --yes does not overwrite or remove anything, but prints the command that does. Volumes
-    are never deleted. Roles, role bindings, ServiceAccounts and Secrets that were deleted shortly before the other objects may
-    have been revoked on purpose. They are listed, and are restored only if you specify them or a restored object requires them.
+    When you run the command interactively, the plan also includes related changes. It restores objects that the
+    selected objects refer to, and overwrites objects where necessary. If a controller has created an object that blocks
+    the restore, such as an empty PVC, the plan replaces that object. You can accept the whole plan, restore only the
+    missing objects, or cancel; declining part of the plan is not an error.
 
-    If you omit SOURCE, all repositories in backstay.toml are searched. From a repository, the selected objects are restored as
-    they were just before their most recent deletion. If none were deleted, their most recent change is reverted. The command
-    also searches the revision history of the running etcd. It first saves that history to the change archive, or as an extra
-    backup if there is no archive. You are prompted to choose a restore point if an object has several plausible versions, or if
-    objects that you did not specify would cause newer backups to be skipped. Use --at to select a restore point explicitly. You
-    can rerun an interrupted restore.
+    If you pass only --yes, backstay does not overwrite or remove any objects; it prints the command for doing so
+    instead. Volumes are never deleted.
+
+    Roles, role bindings, ServiceAccounts and Secrets that were deleted shortly before the other objects may have been
+    revoked on purpose. The plan lists them but restores them only if you select them explicitly or a restored object
+    requires them.
+
+    If you omit SOURCE, all repositories in backstay.toml are searched. From a repository, the selected objects are
+    restored as they were just before their most recent deletion. If none were deleted, their most recent change is
+    reverted. The command also searches the revision history of the running etcd. That history is first saved to the
+    change archive, or as an extra backup if there is no archive.
+
+    The command asks you to choose a restore point if an object has several plausible versions. It also asks before
+    skipping newer backups because of objects that you did not specify. Use --at to select a restore point explicitly.
+    You can rerun an interrupted restore.
 
     If the API server is down, use `backstay recover`. To restore etcd keys without Kubernetes, use `backstay restore-keys`.
     """

@@ -28,7 +28,7 @@ from backstay.text.times import moment_text
 
 _MOST_NAMED, _MOST_LISTED = 10, 50
 _COST_OF_REPLACEMENT = {
-    "services": "it loses its current addresses and its load balancer, if any",
+    "services": "its current addresses and any load balancer will be released",
     "pods": "its containers are stopped",
     "jobs.batch": "it will run again",
     **dict.fromkeys(
@@ -41,8 +41,8 @@ _OLD_CLUSTER = (
     "corrupt its data."
 )
 _UNRETAINED = (
-    "Before you delete anything in the old cluster, set the reclaim or deletion policy of {} to Retain there. "
-    "Otherwise, the old cluster could delete data that this cluster is using."
+    "Before you delete anything in the old cluster, set the reclaim or deletion policy of {} to Retain in that "
+    "cluster. Otherwise, the old cluster could delete data that the new cluster is using."
 )
 
 
@@ -111,7 +111,7 @@ def _waiting_objects(plan: Plan) -> Iterator[str]:
         yield from (f"  {_title(step)}  {printable(step.held)}" for step in held[:_MOST_NAMED])
         yield from _more(held)
     if deferred := list(plan.of(Action.DEFER)):
-        yield from ("", "LATER  cannot be read yet; created after the other objects if missing")
+        yield from ("", "LATER  cannot be read yet; any that are missing will be created last")
         yield from _deferred_lines(deferred)
 
 
@@ -128,7 +128,7 @@ def _conflicts(plan: Plan) -> Iterator[str]:
         yield from _differing(later)
     fixed = [step for step in plan.steps if step.fixed_fields and not (step.prospect and step.reference in in_the_way)]
     if fixed:
-        yield from ("", "CONFLICT  these fields cannot be reverted by an update; backup -> current")
+        yield from ("", "CONFLICT  these fields cannot be changed in place (backup -> current)")
         for step in fixed[:_MOST_NAMED]:
             yield from _fixed_lines(step)
         yield from _more(fixed)
@@ -174,7 +174,7 @@ def _effects_of_creations(create: Sequence[Step]) -> Iterator[str]:
         yield f"NEW ADDRESS  {_named(f'{_title(step)}: {step.why}' for step in services)}"
     if stale := [step for step in create if step.former_uids]:
         names = (f"{_title(step)} contains the old UID of {', '.join(map(str, step.former_uids))}" for step in stale)
-        yield f"OLD UID     {_named(names)}: the API server assigns new UIDs, so update it afterwards"
+        yield f"OLD UID     {_named(names)}: the API server assigns new UIDs, so update these references after the restore"
 
 
 def _rest_of_accident(plan: Plan) -> Iterator[str]:
@@ -188,7 +188,7 @@ def _rest_of_accident(plan: Plan) -> Iterator[str]:
     if plan.unrelated:
         yield from (
             "",
-            "NOT RESTORED  deleted at about the same time, but not needed by the selection",
+            "NOT RESTORED  deleted around the same time, but not selected or required",
             f"  {printable(summary(plan.unrelated))}",
         )
 
@@ -335,7 +335,7 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
             f"{_named(plan.unknown_dependents)}"
         )
     if storage := [_title(addition) for addition in plan.pruned if addition.identity.kind in STORAGE]:
-        yield f"the files in {_named(storage)} are not saved, and will be permanently deleted if the reclaim policy is Delete"
+        yield f"the files in {_named(storage)} are not backed up and will be permanently deleted if the reclaim policy is Delete"
     if unread := sum(step.left is Left.NOT_READ and not step.problem for step in plan.steps):
         yield (
             f"cannot compare {counted(unread, 'object')} with the backup, because the backed-up data cannot be "
@@ -389,7 +389,7 @@ def obstacles_plain(plan: Plan) -> list[Plain]:
 def displacement_text(volume: str) -> str:
     """What a person must know about the volume of a replaced claim."""
     return printable(
-        f"the replaced PVC's volume {volume} may contain newer data, so it is kept with reclaim policy Retain"
+        f"volume {volume} belonged to the replaced PVC and may contain newer data, so it is kept with reclaim policy Retain"
     )
 
 
@@ -526,12 +526,11 @@ def _removal_text(obstacle: Obstacle) -> str:
             return "remove the finalizer, which skips this cleanup"
         case ObstacleKind.IN_USE:
             return (
-                "set the policy to Retain to keep its data, remove its finalizers and recreate it; no pods are stopped"
+                "set the reclaim policy to Retain to keep the data, then remove the finalizers and recreate the "
+                "object; pods keep running"
             )
         case ObstacleKind.FIXED_FIELD if obstacle.starts_rollout:
-            return (
-                "delete and recreate it; a rollout replaces its pods, except those that do not match the old selector"
-            )
+            return "delete and recreate the object; a rollout then replaces the pods that match the old selector"
         case ObstacleKind.FIXED_FIELD:
             cost = _COST_OF_REPLACEMENT.get(obstacle.identity.group_resource, "the objects that it owns are kept")
             return f"delete and recreate it; {cost}"
@@ -595,7 +594,7 @@ def _omissions(plan: Plan) -> Iterator[str]:
     if left := [step for step in reversed(plan.steps) if step.is_left_out and not _is_routine(step)]:  # owners first
         yield from ("", "LEFT OUT", *_by_reason(left, lambda step: step.why))
     if unseen := [_title(step) for step in plan.steps if step.is_unseen and not step.problem]:
-        yield from ("", f"UNKNOWN  {_named(unseen)}: not restored and cannot be read from the cluster")
+        yield from ("", f"UNKNOWN  {_named(unseen)}: skipped; backstay cannot check whether the cluster contains them")
     if plan.lacks:
         yield from ("", "LACKING")
     for lack in plan.lacks[:_MOST_LISTED]:

@@ -181,8 +181,8 @@ def _words(words: tuple[str, ...], *, has_others: bool) -> tuple[str, str]:
     if len(words) > 2 or (not words and not has_others):
         raise errors.Usage(
             "exactly one search string is required",
-            next_step="specify the search string last, in quotes if it contains spaces, optionally preceded by a "
-            "type such as `pods`. To search without a string, use --label, --field or --jsonpath",
+            next_step="put the search string last, and quote it if it contains spaces. You can specify a type such "
+            "as `pods` before the string. To search without a string, use --label, --field or --jsonpath",
         )
     if len(words) == 2:
         return words[0], words[1]

@@ -41,7 +41,8 @@ _TRACE_COLOURS = {"created": "green", "deleted": "red", "changed": "yellow", "fo
 @click.option(
     "--until",
     type=click.Choice(["ready", "deleted"]),
-    help="With `live`, stop watching once the object is ready or deleted. Exits with status 3 if the condition is not met.",
+    help="When tracing the running cluster (`live`), stop once the object is ready or deleted. The command exits "
+    "with status 3 if this condition is not met.",
 )
 @source_argument(before_type=True)
 @click.argument("kind", metavar="KIND")

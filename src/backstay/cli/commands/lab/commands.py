@@ -203,8 +203,8 @@ def solution(call: Call) -> None:
     practice, current = _begun()
     if current.attempt.solved_after is None:
         call.confirm(
-            'This shows every command. The lab will be marked as "solution viewed" until you reset it and solve it '
-            "again. Show the solution?"
+            'The solution shows every command. The lab will be marked as "solution viewed" until you reset the lab '
+            "and solve it again. Show the solution?"
         )
     practice.see_solution(current)
     own, others = (current.lab.solution(tools).replace(_HARMLESS, "") for tools in ("backstay", "etcd"))

@@ -97,7 +97,7 @@ def _room() -> int:
 def orientation(words: Words, attempt: Attempt) -> str:
     """The lines below the story: where the files are, how to begin, and the other commands."""
     others = "Other commands: lab check, hint, story, pause. To leave: exit"
-    lines = ["This directory is the host's root: /etc/kubernetes is etc/kubernetes here."]
+    lines = ["This directory acts as the host's root, so /etc/kubernetes is at ./etc/kubernetes."]
     if not attempt.answered:
         lines.append(f"First question: {words.question[:1].lower()}{words.question[1:]}  {words.answer}")
     return "\n".join(map(paragraph, [*lines, others]))

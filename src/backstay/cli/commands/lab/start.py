@@ -176,7 +176,8 @@ def _opening(current: Current, supervisor: Supervisor, took: float) -> str:
     lines = [f"The cluster is up ({took:.0f} s, {who}). The rest of this machine is not affected."]
     if supervisor.refused:
         lines.append(
-            "The lab's tools refuse to connect to outside addresses, but this kernel cannot enforce that for other programs."
+            "The lab's tools refuse to connect to addresses outside the lab, but this kernel cannot isolate other "
+            "programs in the same way."
         )
     if current.lab.disk_mebibytes and not supervisor.has_disk:
         lines.append(

@@ -86,7 +86,9 @@ _PATH = click.Path(path_type=Path, readable=False)
     metavar="SOURCE",
     help="The snapshot, data directory or repository to recover from. Default: the best source available on this host.",
 )
-@switch_option("--roll-forward", help="With --from: replay later writes from the WAL of this host's member.")
+@switch_option(
+    "--roll-forward", help="After restoring the --from source, replay later writes from this host's etcd WAL."
+)
 @click.option("--join", metavar="URL", help="Join this host to the running cluster that has a member at URL.")
 @click.option(
     "--stand-by",
@@ -116,13 +118,15 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--before",
     default="",
     metavar="ID",
-    help="With --rollback on multiple hosts, the ID of the recovery to roll back. Run --stand-by first to get this ID.",
+    help="The ID of the recovery to undo when you use --rollback on multiple hosts. Run `recover --stand-by` first "
+    "to get this ID.",
 )
 @click.option(
     "--founder",
     default="",
     metavar="ID",
-    help="With --join: the ID of a member of the recovered cluster. Prevents this host from joining the old cluster.",
+    help="The ID of a member of the recovered cluster. Use with --join to prevent this host from joining the old "
+    "cluster by mistake.",
 )
 @click.option("--replaces", default="", metavar="NAME", help="With --join: the lost member that this host replaces.")
 @click.option(
@@ -141,9 +145,9 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--for",
     "whom",
     metavar="NAME",
-    help="With --stand-by, the etcd member name of the host that will recover the cluster. Without --stand-by, the "
-    f"Kubernetes distribution ({', '.join(distribution.value for distribution in Distribution)}) for which to print "
-    "restore commands.",
+    help="With --stand-by, specify the etcd member name of the host that will recover the cluster. Otherwise, "
+    f"specify a Kubernetes distribution ({', '.join(distribution.value for distribution in Distribution)}) to print "
+    "its restore commands.",
 )
 @click.option(
     "--apply",
@@ -157,7 +161,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--etcd",
     type=_PATH,
     metavar="FILE",
-    help="The etcd binary used to verify the restored data. Default: the one found on this host, as for `drill`.",
+    help="The etcd binary used to verify the restored data. By default, backstay detects the binary on this host, as "
+    "`drill` does.",
 )
 @click.option(
     "--data-dir",
@@ -169,24 +174,24 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--cluster-name",
     default="",
     metavar="NAME",
-    help="Confirm a destructive operation: replacing a healthy cluster, or discarding more than a day of writes with "
-    "--rollback. NAME is this host's etcd member name (with kubeadm, the node name), not the cluster name in "
-    "backstay.toml.",
+    help="Confirm that you want to replace a healthy cluster, or to discard more than a day of writes with "
+    "--rollback. NAME must be this host's etcd member name, which is the node name on kubeadm clusters. It is not "
+    "the cluster name in backstay.toml.",
 )
 @click.option(
     "--lease",
     type=click.Choice(["drop-stale", "keep"]),
-    help="How to restore leases. `keep` restores all of them. `drop-stale` (the default) drops short-lived leases "
-    "and their keys when restoring non-Kubernetes data that may be missing recent writes, so that locks are not "
-    "returned to their previous owners.",
+    help="How to restore leases. `keep` restores all leases. `drop-stale` (the default) drops short-lived leases and "
+    "their keys so that locks are not returned to their previous owners. It affects only non-Kubernetes data that "
+    "may be missing recent writes.",
 )
 @click.option(
     "--pki",
     type=click.Choice(["restore", "keep"]),
-    help="Which keys to use if this host's CAs or service account signing key differ from the backup. `restore` "
-    "installs the backed-up keys and control-plane flags, and can also be used after the recovery. `keep` leaves the "
-    "current keys in place. The default is `restore` after a reinstallation and `keep` after a CA rotation. In other "
-    "cases, the command prompts you.",
+    help="What to do if this host's CAs or service account signing key differ from the backup. `restore` installs "
+    "the keys and control-plane flags from the backup; you can also do this after the recovery. `keep` leaves the "
+    "current keys in place. By default, backstay chooses `restore` after a reinstallation and `keep` after a CA "
+    "rotation, and prompts you in other cases.",
 )
 @switch_option("--skip-hash-check", help="Skip the SHA-256 check. Required for a bare `member/snap/db` file.")
 @switch_option(
@@ -202,21 +207,23 @@ def command(
 ) -> int | None:
     """Recover the control plane on this host. etcd can run as a static pod (kubeadm), a systemd unit, a container or part of k0s.
 
-    By default, this host rejoins the cluster if the other members are healthy and already have all of its data. Otherwise, the
-    command selects the best available source: the etcd data directory, a backup plus later writes from etcd's write-ahead log,
-    a repository in backstay.toml, a snapshot file or salvaged data. If no single source contains all of the data, it asks you
-    to choose. The plan shows what would be lost. To select the source yourself, specify it as SOURCE or with --from, or use
-    --at. On a new host, --from REPO and --join URL --from REPO also install the certificates and manifests if the backup
-    contains them.
+    By default, this host rejoins the cluster if the other members are healthy and already have all of its data.
+    Otherwise, the command selects the best available source: the etcd data directory, a backup plus later writes from
+    etcd's write-ahead log, a repository in backstay.toml, a snapshot file or salvaged data. If no single source
+    contains all of the data, you are asked to choose one. The plan shows what would be lost.
 
-    The command stops the API server, the controllers and etcd, then restores the data into a new directory next to the old one. If
-    this host has an etcd binary, it is used to verify the restored data. The command then moves the old data aside without
-    deleting it, restarts all components, waits for the API server and takes a backup. After an interruption, use --resume to
-    finish the recovery or --rollback to undo it.
+    To select the source yourself, specify it as SOURCE or with --from, or use --at. If you recover a new host with
+    --from REPO, with or without --join, the command also installs any certificates and manifests that the backup
+    contains.
 
-    With --hosts, the command compares the data on all hosts and recovers the entire cluster; --statefulset does the same for pods.
-    Without SSH access, recover one host first, then run the --join command from the end of its report on the other hosts. --join
-    also replaces a single failed or wiped member of a running cluster.
+    The command stops the API server, the controllers and etcd, then restores the data into a new directory next to the
+    old one. The restored data is verified with this host's etcd binary, if there is one. The command then moves the old
+    data aside without deleting it, restarts all components, waits for the API server and takes a backup. After an
+    interruption, use --resume to finish the recovery or --rollback to undo it.
+
+    With --hosts, the command compares the data on all hosts and recovers the entire cluster; --statefulset does the
+    same for pods. Without SSH access, recover one host first, and it will print a --join command to run on the other
+    hosts. --join also replaces a single failed or wiped member of a running cluster.
 
     If you started `backstay serve` or a single etcd manually, root privileges are not required. The command prepares the data
     directory while that etcd is stopped and prints the command to start it.

@@ -63,7 +63,7 @@ def needs_all_controllers(what: str, names: Sequence[str] = ()) -> errors.Backst
     return errors.LayoutUnsupported(
         what,
         next_step=advice(
-            "run `{}` listing all controllers, or run `sudo backstay recover --for k0s` to print the k0s commands",
+            "run `{}` with the names of all controllers, or run `sudo backstay recover --for k0s` to print the k0s commands",
             _for_all_hosts(names),
         ),
     )

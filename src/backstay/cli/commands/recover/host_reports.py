@@ -40,7 +40,7 @@ def plan_text(plan: ClusterPlan, *, in_full: bool) -> str:
 def _bootstrap_rows(plan: ClusterPlan, source: PlannedSource) -> list[tuple[str, object]]:
     restarts = "etcd and the control plane on all hosts"
     if plan.scaled:
-        restarts = f"all pods: {plan.scaled} is scaled to 0, then back up as the members join"
+        restarts = f"every pod ({plan.scaled} is scaled to 0, then scaled up as members join)"
     return [
         reports.restores_row(source.row, source.missing_keys, host=_hosts(plan, Action.BOOTSTRAP)),
         reports.loses_row(
@@ -82,7 +82,10 @@ def _steps(plan: ClusterPlan) -> Iterator[str]:
     for member in plan.removed:
         yield f"remove member {member.name} ({member.id})"
     for host in plan.doing(Action.JOIN):
-        yield f"on {host.host}, move the old data aside, join as a learner, verify the data and promote to a voting member"
+        yield (
+            f"on {host.host}, move the old data aside, join as a learner, verify the data and promote the learner to "
+            "a voting member"
+        )
     yield "take a backup if the hosts have scheduled backups"
 
 
@@ -141,5 +144,5 @@ def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss], *, has
 def rollback_text(report: ClusterRollback) -> str:
     """The report of a rollback."""
     kept = [("Kept", f"{path} on {host}") for host, paths in report.kept.items() for path in paths]
-    state = ("State", "as before the recovery; hosts whose data was corrupt or missing are still down")
+    state = ("State", "the same as before the recovery, so hosts whose data was corrupt or missing are still down")
     return pairs([("Rolled back", f"{reports.recovery_title(report.id)} on {', '.join(report.kept)}"), *kept, state])

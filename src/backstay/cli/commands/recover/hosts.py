@@ -101,13 +101,11 @@ def _report_text(plan: ReplacementPlan, report: ReplacementReport) -> str:
     lines = [f"Replaced: {plan.member} has replicated the data and is a voting member again."]
     if report.outdated:
         lines.append(
-            f"The updateStrategy of {plan.statefulset} remains OnDelete because a rolling update would now delete "
-            f"{', '.join(report.outdated)} and their data. To update them, delete one pod at a time and run this "
-            "command after each deletion."
+            f"The updateStrategy of {plan.statefulset} is still OnDelete, because a rolling update would now delete "
+            f"{', '.join(report.outdated)} and their data. To update these pods, delete them one at a time and run "
+            "this command after each deletion."
         )
-    lines.append(
-        "Each pod's data is still lost when the pod is deleted. Keep taking backups, and move the data to PVCs."
-    )
+    lines.append("Deleting a pod will still destroy its data. Keep taking backups and move the data to PVCs.")
     return "\n".join(map(paragraph, lines))
 
 
@@ -216,8 +214,8 @@ def _confirm(call: Call, plan: ClusterPlan, cluster_name: str) -> None:
     is_asked = not cluster_name and sys.stdin.isatty()
     if not is_asked or ask_for_name(call, f"discard the data on {', '.join(guarded)}", guarded[0]) not in names:
         raise errors.ClusterHealthy(
-            f"nothing was changed, because the data on {', '.join(guarded)} is still in use or contains newer writes, "
-            "and the recovery would discard it",
+            f"nothing was changed, because the recovery would discard data on {', '.join(guarded)} that is still in "
+            "use or contains newer writes",
             next_step=f"to replace it anyway, add {fragment('--cluster-name {}', guarded[0])}",
         )
 

@@ -40,8 +40,8 @@ _LONGEST_QUESTION = 72
 _PKI = {
     PkiAction.RESTORE: "the saved CAs, service account key and flags are restored so that the nodes can reconnect (use --pki keep "
     "to opt out)",
-    PkiAction.KEEP: "the current CA and service account key are kept, which locks out the backed-up cluster's nodes and users "
-    "(use --pki restore to restore the saved keys)",
+    PkiAction.KEEP: "the current CA and service account key are kept, so the original nodes and users cannot connect (use --pki "
+    "restore to restore the saved keys)",
     PkiAction.KEEP_ROTATED: "the current keys are kept because the CA or service account key was rotated after this backup "
     "(use --pki restore to restore the saved keys)",
     PkiAction.ASK: "differ from the backup, so you must choose --pki restore or --pki keep",
@@ -371,9 +371,9 @@ def stand_by_text(report: StandByReport, *, in_full: bool) -> str:
     seen = options("--seen", [report.survivor])
     if report.founder == report.host:
         return (
-            f"{pairs(rows)}\n\nNow create the new cluster here: run `sudo backstay recover` with the --seen option "
-            "printed by each of the other hosts. To run `backstay doctor` on another host, use this host's option:\n "
-            f"{seen}"
+            f"{pairs(rows)}\n\nNext, create the new cluster on this host: run `sudo backstay recover` with the --seen "
+            "option that each of the other hosts printed. If you run `backstay doctor` on another host, pass it this "
+            f"option:\n {seen}"
         )
     where = "On the host that will recover the cluster,"
     if report.founder:

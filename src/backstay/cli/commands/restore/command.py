@@ -82,8 +82,8 @@ lazy from backstay.resolve.decryption_keys import decryption_of
     "--plan",
     "only_plan",
     is_flag=True,
-    help="Show the estimated restore time, the objects in the backup and what it does not include (such as volumes), "
-    "without restoring.",
+    help="Show a plan without restoring anything. The plan lists the estimated restore time, the objects in the "
+    "backup, and data that is not backed up, such as volumes.",
 )
 @click.option(
     "--encryption-config",
@@ -95,13 +95,15 @@ lazy from backstay.resolve.decryption_keys import decryption_of
     "--companions",
     type=click.Path(path_type=Path),
     metavar="DIR",
-    help="Restore the control-plane files stored by `backup --with-companions` to the new directory DIR. Makes --to optional.",
+    help="Restore the control-plane files stored by `backup --with-companions` to the new directory DIR. With this "
+    "option, you can omit --to.",
 )
 @click.option(
     "--at",
     metavar="BACKUP",
-    help="The restore point: latest (the last backup), a tag, an ID, a revision, a time such as yesterday or 2h "
-    "(ago), or before-delete:KEY. Default: the most recent data, including archived changes.",
+    help="The restore point. Specify `latest` for the last backup, a tag, a backup ID, a revision, "
+    "before-delete:KEY, or a time such as `yesterday` or `2h` (two hours ago). Default: the most recent data, "
+    "including archived changes.",
 )
 @cluster_option
 @directory_options
@@ -119,11 +121,12 @@ def command(
     """Restore a backup from REPO to a snapshot file or an etcd data directory. REPO can also be a snapshot file or a directory of
     snapshots.
 
-    Without --at, the command restores the most recent data: the last backup, plus any later changes in the repository's change
-    archive. The exit status is 3 if a gap in the archive prevents newer changes from being restored. If the repository's backup
-    index is corrupt (exit status 6), --at still accepts an ID exactly as printed by `backstay list`. If older files have been
-    deleted from REPO, pass the recovery kit as --identity: the command then restores a complete backup, reports what it could not
-    verify and exits with status 3.
+    Without --at, the command restores the most recent data: the last backup, plus any later changes in the repository's
+    change archive. The exit status is 3 if a gap in the archive prevents newer changes from being restored.
+
+    If the repository's backup index is corrupt (exit status 6), --at still accepts an ID exactly as printed by
+    `backstay list`. If older files have been deleted from REPO, pass the recovery kit as --identity. The command then
+    restores a complete backup, reports which checks it could not perform and exits with status 3.
 
     --at selects a different restore point: `yesterday`, a time, an ID from `backstay list`, a revision between two backups or
     `before-delete:KEY`. `2h` selects the last restore point at or before two hours ago. If the time falls in a gap in the archive
@@ -142,8 +145,8 @@ def command(
     --plan does not write any files. It shows the estimated restore time, the objects in the backup, each PersistentVolume with its
     disk ID, and what an etcd backup cannot restore.
 
-    This command never modifies a running etcd. To do that, use `backstay recover`; to restore deleted objects, use `backstay kube
-    restore`.
+    This command never modifies a running etcd. To replace a cluster's data, use `backstay recover`; to restore deleted
+    objects, use `backstay kube restore`.
     """
     if not target and not only_plan and companions is None:
         raise errors.Usage(
@@ -346,7 +349,9 @@ def _details(restored: RestoredPoint, state: State) -> list[tuple[str, object]]:
     if plan.manifest.is_state_only:
         proven = "digests of the current keys and the other buckets; read back from disk"
     elif plan.is_archived:
-        proven = "SHA-256 of each object and the change archive's signed notes; read back from disk"
+        proven = (
+            "SHA-256 of each object and the signed records of the change archive; the result was read back from disk"
+        )
     elif plan.is_of_history:
         proven = f"digests of all records; records up to revision {plan.revision} were restored and read back from disk"
     rows: list[tuple[str, object]] = [

@@ -33,10 +33,11 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
     """Apply a retention plan by marking expired backups for deletion. Pass the HASH printed by `retention plan`, along with the
     same options.
 
-    The plan is recomputed, and the command exits with status 9 if it has changed. The first 8 characters of the hash are
-    sufficient. Marked backups are not deleted immediately: `retention sweep` deletes them after a grace period, which defaults
-    to one day. Until then, you can unmark them with `retention undelete`. If REPO is defined in backstay.toml, the retention
-    rules in that file take precedence, so you cannot mark backups that they keep.
+    The plan is recomputed, and the command exits with status 9 if it has changed. The first 8 characters of the hash
+    are sufficient. Marked backups are not deleted immediately: `retention sweep` deletes them after a grace period,
+    which defaults to one day. Until then, you can unmark them with `retention undelete`. If REPO is defined in
+    backstay.toml, the retention rules in that file take precedence, so you cannot mark a backup that those rules
+    require.
     """
     now, wanted = call.now(), wanted.strip().lower()
     if not _HASH.fullmatch(wanted):
@@ -81,8 +82,8 @@ def _require_one_policy(plan: Plan, configured: ConfiguredPolicy, now: datetime)
     reasons = decide(own, now, configured.policy).reasons
     if kept := [point.id for point in plan.decision.drop if reasons.get(point.id)]:
         raise errors.RetentionRefused(
-            f"no backups were marked for deletion, because the retention rules in backstay.toml keep {len(kept)} of "
-            "the backups that this plan would delete",
+            "no backups were marked for deletion, because this plan would delete backups that the retention rules in "
+            f"backstay.toml require ({len(kept)} in total)",
             where=configured.policy_source,
             why=f"for example, the rules keep backup {kept[0]} (reason: {reasons[kept[0]][0]})",
             next_step="change the rules in the [tiers.NAME] section of backstay.toml, for example to keep_daily = 7 "

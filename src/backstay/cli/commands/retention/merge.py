@@ -66,4 +66,7 @@ def _merged_text(done: MergeResult, *, dry_run: bool) -> str:
     before = f"{done.replaced} data files ({size_text(done.before_bytes)})"
     if dry_run:
         return f"Would merge {before} into {done.rows}"
-    return f"Merged {before} into {done.rows} ({size_text(done.after_bytes)}); the next sweep will delete the old files"
+    return (
+        f"Merged {before} into {done.rows} ({size_text(done.after_bytes)}); the next `retention sweep` will delete "
+        "the old files"
+    )

@@ -51,11 +51,13 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
     """Preview which backups in REPO a retention policy would keep or delete, and why. Use -v to show every reason. No changes are
     made.
 
-    A rule such as `15m:7d` keeps the last backup in each 15-minute interval for 7 days, counting back from the latest backup.
-    Backups with a hold, the most recent backups and the most thoroughly verified backup are always kept. Each backup also includes
-    revision history. Backups older than --all-within lose this history unless they have a hold, but can still restore every key. If
-    REPO has a change archive, parts of it may also be deleted; with --identity, the plan lists the affected periods. The exit
-    status is 9 if a safety check rejects the plan.
+    A rule such as `15m:7d` keeps the last backup in each 15-minute interval for 7 days, counting back from the latest
+    backup. Backups with a hold, the most recent backups and the most thoroughly verified backup are always kept.
+
+    Each backup also includes etcd's revision history. This history is removed from backups that are older than the
+    --all-within period and do not have a hold. You can still restore every key from those backups. If REPO has a change
+    archive, parts of it may also be deleted; with --identity, the plan lists the affected periods. The exit status is 9
+    if a safety check rejects the plan.
     """
     time = given_time(now, "--now") if now else call.now()
     with call.opened() as opened:

@@ -61,8 +61,9 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     storage backend or needed by a remaining backup or a running restore.
 
     To guard against an attacker marking backups with a stolen key, additional checks apply. If REPO is defined in
-    backstay.toml, a marked backup is deleted only if the retention rules do not keep it or if you ran `backstay delete` on this
-    host. For any other repository, the command exits with status 9 instead of deleting more than 20% of all backups at once.
+    backstay.toml, a marked backup is deleted only if the retention rules allow it or if you marked it with `backstay
+    delete` on this host. For any other repository, the command exits with status 9 instead of deleting more than 20% of
+    all backups at once.
 
     --identity is required only to verify files merged by another host. The exit status is 3 if the storage backend refuses a
     deletion, 11 if another host has locked the repository, and 6 if a merged file does not match the files that it replaces.

@@ -42,9 +42,9 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
     """Cancel the pending deletion of backups in every repository, or only in REPO. Each BACKUP is an ID from `backstay list
     --expired`.
 
-    This is possible until `retention sweep` has deleted the backup. The next `retention apply` may mark the backup for deletion
-    again; use `backstay hold add` to prevent that. If only a backup's revision history is marked for deletion, specify that
-    backup to keep its history. The exit status is 3 if a repository could not be updated.
+    You can cancel a deletion until `retention sweep` has removed the backup. The next `retention apply` may mark the
+    backup for deletion again; use `backstay hold add` to prevent that. If only a backup's revision history is marked
+    for deletion, specify that backup to keep its history. The exit status is 3 if a repository could not be updated.
     """
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.Usage(f"--reason must be 1 to {LONGEST_REASON} characters long")

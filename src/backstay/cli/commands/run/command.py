@@ -62,7 +62,7 @@ lazy from backstay.daemon.service import serve
     type=click.Path(path_type=Path),
     metavar="FILE",
     help="A file containing the keys that sign backups. Required if signing.key is not in backstay's state "
-    "directory. Alternatively, set the BACKSTAY_SIGNING_KEY environment variable to the file's path or contents.",
+    "directory. You can also provide the file's path or contents in the BACKSTAY_SIGNING_KEY environment variable.",
 )
 @click.option(
     "--scratch",
@@ -121,11 +121,13 @@ def command(
     """Take scheduled backups of a cluster defined in backstay.toml. The command runs continuously and checks every minute whether a
     backup is due. With --once, it checks once and exits, for use in a timer.
 
-    Without --identity, it saves one snapshot to every repository in which a backup is due, verifies backups, and marks expired ones
-    for deletion. With `maintain = true` in backstay.toml, it also runs a daily restore test on a new backup and deletes backups
-    that were marked a day ago. If backstay.toml sets `archive`, it archives every change within seconds, unless --once is given.
-    With --identity, it does not take backups; instead, it tests existing backups, merges their data files to save space, and
-    deletes expired ones.
+    By default, the command saves a snapshot to every repository in which a backup is due, verifies backups, and marks
+    expired ones for deletion. With `maintain = true` in backstay.toml, it also runs a daily restore test on a new
+    backup and deletes backups that were marked a day ago. If backstay.toml sets `archive`, it archives every change
+    within seconds, unless --once is given.
+
+    With --identity, the command performs maintenance instead of taking backups: it tests existing backups, merges their
+    data files to save space, and deletes expired ones.
 
     When a namespace or a CustomResourceDefinition is deleted, an extra backup preserves its last state for seven days. The command
     also checks the health of etcd every five minutes and sends an alert if, for example, a disk is filling up.
