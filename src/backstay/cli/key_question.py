@@ -62,7 +62,10 @@ def _ask_for_key() -> HeldKey | None:
         if os.path.exists(path):
             return HeldKey.of(path, read_identity(Path(path)))
         # The answer may be a part of a key, so it is not repeated.
-        click.echo(f"The input is not an existing file or a private key. Keys start with {AGE_IDENTITY}.", err=True)
+        click.echo(
+            f"The input is neither a private key nor the path of an existing file. Private keys start with {AGE_IDENTITY}.",
+            err=True,
+        )
     return None
 
 

@@ -56,7 +56,8 @@ class Lock(ContextDecorator):
     def _take(self, wait: float | None) -> None:
         if self._is_in_use:
             raise errors.Usage(
-                "this lock object is already in use", next_step="release it, or call lock() again to create a new one"
+                "this lock object is already in use",
+                next_step="release the lock first, or call lock() again to create a new lock object",
             )
         self._is_in_use = True
         self._winner = None

@@ -24,8 +24,9 @@ class Condition(Compare):
 
     def __bool__(self) -> bool:
         warnings.warn(
-            "a condition always evaluates to false in an `if` statement, because only etcd can evaluate it, in "
-            "`transact(when=[...])`. To test whether a variable holds a condition, use `is not None`",
+            "a transaction condition can be evaluated only by etcd, so it would always be false in an `if` "
+            "statement. Pass it to `transact(when=[...])` instead. To test whether a variable holds a condition, use "
+            "`is not None`",
             RuntimeWarning,
             stacklevel=2,
         )

@@ -21,9 +21,9 @@ _LOG_BYTES, _LOG_LINES, _LOG_CHARACTERS = 65_536, 20, 4000
 """`log_tail` reads this many bytes from the end of a log, and returns at most this many lines and characters."""
 
 HOW_TO_GET_ETCD = (
-    "download a release from https://github.com/etcd-io/etcd/releases, then put the binary on the PATH or specify it "
-    "with --etcd FILE. You can also install the etcd-server package, but `backstay lab` will then refuse to run on "
-    "this machine"
+    "download a release from https://github.com/etcd-io/etcd/releases, then add the binary to PATH or specify it "
+    "with --etcd FILE. You can also install the etcd-server package, but `backstay lab` does not run on machines "
+    "that have this package"
 )
 
 _WRAPPER = re.compile(

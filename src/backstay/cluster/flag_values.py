@@ -165,7 +165,7 @@ def _in_addresses(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mis
                 why = f"--{name}={url} contains a host name, but etcd can listen only on IP addresses"
                 yield Mistake(why, name, with_host(flags[name], host, here) if here else "")
             elif name in LISTEN_FLAGS and etcd.has_own_network and host in addresses and not is_loopback(host):
-                why = f"--{name} contains the host's address {host}, but the container does not use the host network"
+                why = f"--{name} contains the host IP address {host}, but the container does not use the host network"
                 yield Mistake(why, name, with_host(flags[name], host, "0.0.0.0"))
     if (
         (told := flags.get("listen-client-urls"))

@@ -63,7 +63,7 @@ def agreed(
         where=where,
         why=why
         + (
-            f"; the source that the cluster was created from has HashKV {promise.hash} at revision {promise.revision}"
+            f"; the cluster was created from data that had HashKV {promise.hash} at revision {promise.revision}"
             if promise
             else ""
         ),

@@ -38,7 +38,7 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
             whole = os.path.abspath(path)
             if os.path.isdir(path):
                 step = (
-                    "specify one of its files, because this command reads only one configuration file"
+                    "specify one file from the directory, because this command reads only a single configuration file"
                     if any(file_status.glob(path, "*.toml"))
                     else ""
                 )
@@ -72,8 +72,8 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
         raise errors.ConfigurationNotFound(
             "no configuration file was found for root",
             where=str(paths[0]),
-            why=f"`{own}` is in the home directory of {environment['SUDO_USER']}, but under `sudo`, backstay searches "
-            "root's home directory",
+            why=f"`{own}` is in the home directory of {environment['SUDO_USER']}, but backstay searches root's home "
+            "directory when it is run with `sudo`",
             next_step=f"add `{fragment('--config {}', own)}`",
         )
     raise errors.ConfigurationNotFound(

@@ -212,8 +212,8 @@ class DocumentReader:
                 self.note((*path, "repositories"), Wrong(problem, f"a retention period of at least {tier.every}", hint))
             if entry.requires_copy and len(whole) == 1:
                 problem = (
-                    f"`{entry.name}` is configured to delete a backup only if it also exists in a second repository, "
-                    "but this cluster does not have a second repository"
+                    f"`{entry.name}` is configured to delete only backups that also exist in another repository, but "
+                    "this cluster has only one repository"
                 )
                 hint = f"add a second repository to the cluster, or remove `requires_copy` from [repositories.{entry.name}]"
                 self.note((*path, "repositories"), Wrong(problem, "a second repository", hint))

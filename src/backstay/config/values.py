@@ -482,7 +482,7 @@ def repositories(value: object, known: Collection[str]) -> tuple[str, ...]:
 
 def _repository(value: str, known: Collection[str]) -> str:
     if value not in known and "/" in value:
-        hint = "define the location in a table such as [repositories.near], and use only its name (near) here"
+        hint = 'define the location in a separate table, such as [repositories.near], and refer to it here by name ("near")'
         raise Wrong("this is a location, not a name", "repository names", hint)
     if not known:
         hint = f"add a [repositories.{name(value, 'near')}] table with its location"
@@ -506,8 +506,8 @@ def tier(value: object, known: Collection[str]) -> str:
         if nearest(written, known):
             raise
         hint = (
-            'use "production" for hourly backups, or define this tier in a [tiers.NAME] table, where like = '
-            '"production" provides the defaults'
+            'use the "production" tier for hourly backups, or define a custom tier in a [tiers.NAME] table. Add like '
+            '= "production" to that table to inherit the default settings'
         )
         raise Wrong(wrong.problem, wrong.expected, hint) from None
 

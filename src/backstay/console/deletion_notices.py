@@ -49,8 +49,8 @@ def archived_deletions(
         if status is None or status.archived is None or not last.is_running:
             return []
         details = (
-            "This page only compares two points in time. Search the backups to also find objects that were deleted "
-            "earlier, or that existed only between those two times."
+            "This page compares only two points in time. To find objects that were deleted before this period, or "
+            "that were both created and deleted during it, search the backups."
         )
         between = {"from": first.name, "to": LIVE, "ns": visit.given("ns"), "search": "1"}
         return [

@@ -58,7 +58,9 @@ def relatives(
     if resource == ("", "namespaces"):
         add_list("Objects", ns=identity.name)
     elif uid := text(item, "metadata", "uid"):
-        add_list("Objects that refer to it as an owner or subject", ns=identity.namespace, q=uid, values="1")
+        add_list(
+            "Objects that reference this object as their owner or subject", ns=identity.namespace, q=uid, values="1"
+        )
     return found
 
 

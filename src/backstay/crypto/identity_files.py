@@ -72,8 +72,8 @@ def no_identity(text: str, where: str) -> errors.BackstayError:
             "the file contains a signing key but not a decryption key",
             where=where,
             next_step=advice(
-                "specify a file such as operator.key that contains a key beginning with AGE-SECRET-KEY-1; run "
-                "`backstay recipient list REPO` to see which keys can decrypt the backups"
+                "specify a file that contains a decryption key (AGE-SECRET-KEY-1...), such as operator.key. To see "
+                "which keys can decrypt the backups, run `backstay recipient list REPO`"
             ),
         )
     for line in _lines(text):
@@ -84,8 +84,8 @@ def no_identity(text: str, where: str) -> errors.BackstayError:
             return errors.IdentityInvalid(
                 "the file contains a public key, which cannot be used for decryption",
                 where=where,
-                next_step=f"specify the private key instead; its file usually contains {AGE_IDENTITY} or BEGIN "
-                "OPENSSH PRIVATE KEY",
+                next_step="specify the private key instead; a private key file usually contains the text "
+                f"{AGE_IDENTITY} or BEGIN OPENSSH PRIVATE KEY",
             )
     return errors.IdentityInvalid("the file does not contain an identity (an age or SSH private key)", where=where)
 

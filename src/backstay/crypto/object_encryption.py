@@ -210,7 +210,8 @@ class SealReader:
         if not hmac.compare_digest(commitment, header.commitment) or prefix != header.prefix:
             raise damaged(
                 where,
-                "the encryption key does not match the object, so either the object or the stored key has been modified",
+                "the object does not match its encryption key, which means that either the object or the stored key "
+                "has been modified",
             )
         self._opener = _Sealer(header.suite, key, prefix, header.image)
         self._where = where

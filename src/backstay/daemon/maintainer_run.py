@@ -37,8 +37,8 @@ class MaintainerRun(BaseRun):
             raise errors.Usage(
                 f"{option} cannot be used with an identity (private key)",
                 where=option,
-                why=f"{option} takes a backup, but when an identity is specified, `run` only tests, merges and prunes "
-                "existing backups",
+                why=f"{option} requests a backup, but `run` does not take backups when an identity is specified; it "
+                "only tests, merges and prunes existing backups",
                 next_step="omit --identity and --passphrase, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
             )
         _tell_role(self._access, self._reporter)
@@ -94,6 +94,6 @@ def _tell_role(access: Access, reporter: Reporter) -> None:
     names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
     if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):
         reporter.note(
-            f"because {given} is set, `run` does not take backups; with a private key, it only tests, merges and "
-            "prunes existing backups"
+            f"`run` will not take backups because {given} is set. When a private key is specified, the command only "
+            "tests, merges and prunes existing backups"
         )

@@ -265,7 +265,8 @@ def _alone(options: ConnectionOptions, planned: Round, clock: Clock) -> Iterator
             raise errors.ClusterBusy(
                 "another process is defragmenting this cluster", where=LOCK.decode(),
                 why=f"that process holds the defragmentation lock (etcd key {LOCK.decode()})",
-                next_step="wait for the other process to finish; if it was killed, its lock expires after one minute",
+                next_step="wait for the other process to finish; if that process was killed, the lock will expire "
+                "after one minute",
             )  # fmt: skip
 
         def require_lock() -> None:

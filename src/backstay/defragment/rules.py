@@ -35,7 +35,7 @@ class Skip(Enum):
 
     LITTLE_TO_RECLAIM = "it has little reclaimable space"
     NO_SPACE = "its disk does not have enough space for a copy of its database"
-    UNKNOWN_DISK = "this host cannot check the member's disk space, and no other member can take over as the leader"
+    UNKNOWN_DISK = "this host cannot check the member's disk space, and there is no other member to take over as leader"
 
 
 def require_safe(planned: Round, rules: Rules) -> None:

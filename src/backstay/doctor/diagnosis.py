@@ -242,8 +242,8 @@ def _without_cause(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
         summary = "No errors were found in the files. doctor did not check whether etcd is running."
     elif facts.own_answer is not None and facts.own_answer.is_proxy:
         summary = (
-            "etcd is accepting requests through this proxy, which hides the individual members. To check the "
-            "members, pass their addresses to --endpoints."
+            "etcd is accepting requests through this proxy, but doctor cannot check individual members through a "
+            "proxy. To check them, pass their addresses to --endpoints."
         )
     else:
         summary = all_clear(findings)

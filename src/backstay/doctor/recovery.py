@@ -103,7 +103,9 @@ def _start_kubelet(facts: Facts) -> Advice | None:
     if facts.has_no_log or _is_damaged(facts):
         start = control(facts.services, "start", KUBELET.removesuffix(".service"))
         return fragment(
-            "{}", start, note=advice("recovery requires the kubelet; once it is running, run `{}` again", DOCTOR)
+            "{}",
+            start,
+            note=advice("recovery requires the kubelet; once the kubelet is running, run `{}` again", DOCTOR),
         )
     return None
 
@@ -118,7 +120,8 @@ def _choose_data(own: MemberState, state: ClusterState, facts: Facts) -> Advice:
             task = advice(
                 "decide whether to roll back the whole cluster; the command below shows the restore point. To "
                 "restore individual objects instead, use `backstay kube restore`. If the change was intentional, "
-                "wait for the next backup, then remove the hold (expiry protection) that `backstay status` reports"
+                "wait for the next backup, then remove the hold that keeps the old backup from expiring (see "
+                "`backstay status`)"
             )
             return Decision(task, suggest(OWN, "sudo backstay recover --plan"))
         case MemberRecovery.REPLACE_EMPTIED_MEMBERS:
@@ -249,7 +252,10 @@ def join(facts: Facts, member: MemberState) -> Advice:
             look,
         )
     if not member.url and distribution is None:
-        task = f"the cluster is running on {member.name}; to join it, this host must be able to reach that member's client port"
+        task = (
+            f"the cluster is running on {member.name}; this host must be able to reach that member's client port "
+            "before it can join"
+        )
         return Decision(task, _doctor_on(member, facts))
     # A replacement host has another name and address than the member that it replaces, which the cluster still lists.
     own = {
@@ -267,8 +273,8 @@ def join_server(facts: Facts) -> Command:
     """Copy all data from the k3s or RKE2 server that this one joins. A reset would create a second cluster."""
     host = (host_of(facts.server.joins) if facts.server is not None else "") or "HOST"
     why = advice(
-        "if all other servers are lost, restore this one with `sudo backstay recover --from SOURCE`; otherwise, do "
-        "not restore it"
+        "do not restore this server unless all other servers are lost; in that case, run `sudo backstay recover "
+        "--from SOURCE`"
     )
     return suggest(
         OWN, "sudo backstay recover --join {}", f"https://{f'[{host}]' if ':' in host else host}:2379", note=why
@@ -324,11 +330,14 @@ def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bo
     """`recover` cannot stop and start this etcd. So write a new directory, and let a person switch to it."""
     target = Path(f"{facts.data_dir or 'etcd'}.restored")
     if file_status.exists(target):
-        task = f"check that {target} contains the keys that you expect, then stop etcd and switch it to that directory"
+        task = (
+            f"check that {target} contains the keys that you expect, then stop etcd and configure it to use that data "
+            "directory"
+        )
         return Decision(task, suggest(OWN, "sudo backstay keys {} --count", target))
     if is_in_use:
         return Decision(
-            "stop this etcd process, which is locking the database without serving clients, then run doctor again",
+            "stop this etcd process, which holds the database lock but is not serving clients, then run doctor again",
             etcd_log(facts),
         )
     why = "this writes a new directory and leaves the old one unchanged"
@@ -396,8 +405,8 @@ def ask_the_others(facts: Facts) -> Decision:
         else "a restore"
     )
     task: str = advice(
-        "{}run doctor on {} and start etcd there; if it is already running, check the firewall. If most members are "
-        "permanently lost, the last resort is {}",
+        "{}run doctor on {} and start etcd there; if etcd is already running, check the firewall. If most members "
+        "are permanently lost, the last resort is {}",
         doctor_first(facts),
         names,
         lost,
@@ -418,9 +427,9 @@ def ask_the_others(facts: Facts) -> Decision:
         return Decision(task, doctor_on(first.host, facts), unknown)
     # Each damaged host names the next one in the alphabet, so that the advice does not go in a circle.
     task = advice(
-        "{}run doctor on {} and follow its advice to start etcd. If the data there is also corrupt, find the most "
-        "recent data: run `sudo backstay recover --look` on each host, then pass each output line to doctor here "
-        "with --seen LINE",
+        "{}run doctor on {} and follow its advice to start etcd. If the data there is also corrupt, run `sudo "
+        "backstay recover --look` on each host. Then pass each output line to doctor on this host with --seen LINE "
+        "to find the most recent data",
         doctor_first(facts),
         names,
     )
@@ -478,7 +487,10 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
         case verdicts.Finish() | verdicts.Repair() | verdicts.Reconnect():
             summary = describe(verdict).capitalize()
         case verdicts.Join() | verdicts.Refusing() | verdicts.Healthy():
-            summary = "According to the --seen options, some members are still accepting requests, so a new cluster is not needed"
+            summary = (
+                "The --seen options show that some members are still accepting requests, so you do not need to "
+                "create a new cluster"
+            )
         case _:
             assert_never(verdict)
     return summary, Decision(advice("run `backstay recover --hosts {}` to compare the members' data", ",".join(lines)))
@@ -535,8 +547,8 @@ def _continue_on(facts: Facts, other: MemberState) -> Command:
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
     gone = options("--gone", [name for name in map(name_of, other.lists) if name != other.name])
     why = advice(
-        "{}restart {} as a single-member cluster, because it has all the data. Then, on this host, run the command "
-        "at the end of its recovery report",
+        "{}restart {} as a single-member cluster, because that member has all the data. Its recovery report ends "
+        "with a command to run on this host",
         _recover_first(facts),
         other.name,
     )

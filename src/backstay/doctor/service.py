@@ -119,7 +119,7 @@ def by_hand(facts: Facts, proof: Finding) -> Decision:
             READ_ONLY, "sudo docker inspect --format {} {}", "{{.Path}} {{.Args}} {{.Mounts}}", etcd.container
         )
         risk = (
-            "; the data is inside the current container and will be lost with it"
+            "; the data is stored inside the container and will be lost if the container is removed"
             if "data-dir" in etcd.unmounted
             else ""
         )

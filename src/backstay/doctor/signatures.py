@@ -338,7 +338,7 @@ OF_KUBELET = (
         "remove `cri` from `disabled_plugins` in the containerd configuration, or upgrade containerd", is_about_runtime=True),
     Signature(_FAILS, (".sock: connect: no such file", ".sock: connect: connection refused",
         "Cannot connect to the Docker daemon", "runtime is not running"),
-        "start the container runtime; if it exits again, check its journal for the reason", is_about_runtime=True),
+        "start the container runtime; if the runtime exits again, check its journal for the reason", is_about_runtime=True),
     Signature(_FAILS, ("unknown flag: --",),
         "remove the flag from /var/lib/kubelet/kubeadm-flags.env, /etc/default/kubelet or /etc/sysconfig/kubelet"),
     Signature(_FAILS, ("client certificate ... expired", "unable to load bootstrap kubeconfig"),
@@ -368,8 +368,8 @@ OF_SERVERS = (
         "remove --cluster-reset from the server configuration and restart the server"),
     Signature(SERVER_REFUSES, ("duplicate node name",),
         "if another host has the same node name, set a different `node-name:` on this host. If this server has lost "
-        "its data, run `sudo backstay recover --join URL` to print the steps for rejoining, where URL is the etcd "
-        "client URL of another server"),
+        "its data, run `sudo backstay recover --join URL` with the etcd client URL of another server. That command "
+        "prints the steps for rejoining the cluster"),
     Signature(SERVER_REFUSES, ("TOKEN is required to join a cluster",),
         "set `token:` in the server configuration to the contents of `server/token` from a working server"),
     Signature(SERVER_REFUSES, ("different token", "token CA hash does not match", "failed to normalize ... token"),

@@ -140,7 +140,9 @@ def _absences(facts: Facts) -> Iterator[Finding]:
                 subject, f"an etcd from a different cluster ({stranger}) is responding at its address"
             )
         elif readings:
-            yield MEMBER_UNREACHABLE.at(subject, "it is unreachable from both this host and the other members")
+            yield MEMBER_UNREACHABLE.at(
+                subject, "the member cannot be reached from this host or from the other members"
+            )
         elif failure := _failure_of(member, facts.live):
             yield MEMBER_UNREACHABLE.at(subject, failure)
 
@@ -174,7 +176,9 @@ def _differences(facts: Facts, hashes: HashHistory) -> Iterator[Finding]:
         last = hashes.members.get(hex_id(member.member_id))
         if last is not None and last.differs:
             subject = f"member {member.name or hex_id(member.member_id)}"
-            yield HASHES_DIFFER.at(subject, f"its hash at revision {last.revision} differs from the other members'")
+            yield HASHES_DIFFER.at(
+                subject, f"the member's hash at revision {last.revision} differs from the hashes of the other members"
+            )
 
 
 def _refusals(facts: Facts) -> Iterator[tuple[Finding, float]]:

@@ -60,8 +60,8 @@ def target_error(problem: OSError, target: Path, *, needed_bytes: int = 0) -> er
     where, step = str(problem.filename or target), step_for(problem.errno)
     if isinstance(problem, RoomRefusedError):
         step = (
-            "free up space on this disk or use another one; to move temporary files, set `scratch_dir` in "
-            "backstay.toml or TMPDIR"
+            "free up space on this disk or use another disk. To store temporary files elsewhere, set TMPDIR or "
+            "`scratch_dir` in backstay.toml"
         )
         return errors.TargetFull(f"not enough free space for `{target}`", where=where, why=why, next_step=step)
     if problem.errno in (errno.ENOSPC, errno.EDQUOT):

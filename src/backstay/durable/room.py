@@ -24,7 +24,7 @@ Without its notes, a run on a filling disk could neither back up to another disk
 """
 ALWAYS_IN_MEMORY_BYTES = 4 << 20
 """A temporary file up to this size counts as ordinary memory of the process."""
-MOVE_SCRATCH = "set `scratch_dir` in backstay.toml, or TMPDIR, to a directory on another disk"
+MOVE_SCRATCH = "choose a directory on another disk by setting TMPDIR or `scratch_dir` in backstay.toml"
 SCRATCH_PER_BYTE = 3
 """A backup with its drill takes up to so many times the database as scratch space."""
 LOG_FILE_BYTES = 64 << 20
@@ -110,6 +110,6 @@ def _grant_memory(target: Path | int, size: int, *, can_wait: bool) -> None:
     if available and size > granted:  # 0 means unknown
         raise RoomRefusedError(
             errno.ENOSPC,
-            f"the file system is memory-backed ({mount.file_system}), so backstay can use only "
-            f"{size_text(max(0, granted))} of the available {size_text(available)}, but {size_text(size)} is required",
+            f"{size_text(size)} is required, but the file system is stored in memory ({mount.file_system}), and "
+            f"backstay can use only {size_text(max(0, granted))} of the {size_text(available)} of available memory",
         )

@@ -10,8 +10,8 @@ class RunAtWork(BackstayError):
         side=Side.YOU,
         meaning="Another backstay process on this host is already running a backup or maintenance for this cluster, "
         "so this command was aborted.",
-        next_step="wait for the other process to finish; if it appears to be stuck, run `backstay status` to see "
-        "which repositories are not receiving backups and for how long",
+        next_step="wait for the other process to finish. If it appears to be stuck, run `backstay status` to see "
+        "when each repository last received a backup",
         retryable=True,
     )
 
@@ -33,8 +33,7 @@ class CopyLate(BackstayError):
         code="copy-late",
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
-        meaning="A storage backend was too slow. backstay stopped waiting for it so that the next scheduled run can "
-        "start on time.",
+        meaning="backstay timed out waiting for a slow storage backend, so that the next scheduled run can start on time.",
         next_step="investigate why the storage backend or the network is slow; the next run will retry",
         retryable=True,
     )

@@ -85,8 +85,8 @@ class DrillAborted(BackstayError):
         code="drill-aborted",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="The etcd instance used for the restore test timed out, or exited without rejecting the restored "
-        "data. This does not indicate whether the backup is valid.",
+        meaning="The restore test was inconclusive because the temporary etcd instance timed out or exited without "
+        "reporting a problem with the data. The backup may still be valid.",
         next_step="check that this host has enough memory and CPU and can run this etcd binary, or run the restore "
         "tests on another machine",
     )

@@ -218,8 +218,8 @@ class ClusterDiffers(BackstayError):
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
         meaning="The directory already contains a cluster whose settings differ from the specified options.",
-        next_step="to start the existing cluster, omit these options; to create a new cluster, specify a different "
-        "--directory or delete the existing cluster with `backstay cluster down --purge --directory DIR`",
+        next_step="to start the existing cluster, omit these options. To create a new cluster, specify a different "
+        "--directory, or first delete the existing cluster with `backstay cluster down --purge --directory DIR`",
     )
 
 
@@ -251,8 +251,8 @@ class CompactionRefused(BackstayError):
         code="compaction-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.CLUSTER,
-        meaning="backstay did not compact etcd because it could not save the latest changes to any repository. "
-        "Compacting now would have permanently discarded old values that have not been backed up.",
+        meaning="backstay did not compact etcd because the latest changes could not be saved to any repository. "
+        "Compaction would have permanently discarded old values that have not been backed up.",
         next_step="make sure that a repository is available and run the command again; to compact without saving "
         "these changes, add --allow-unsaved",
     )

@@ -88,9 +88,8 @@ class RollForwardUnproven(BackstayError):
         code="roll-forward-unproven",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="--roll-forward replays later writes from the etcd WAL on top of a backup. backstay could not verify "
-        "that the WAL and the backup belong to the same cluster history, so replaying the WAL could mix data from "
-        "two clusters.",
+        meaning="backstay could not verify that the WAL and the backup come from the same cluster history. It did "
+        "not replay the WAL on top of the backup (--roll-forward), because doing so could mix data from two clusters.",
         next_step="try a newer backup, or restore the backup without --roll-forward",
     )
 
@@ -110,8 +109,9 @@ class DirectorySeveralMembers(BackstayError):
         code="directory-several-members",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The data directory belongs to a multi-member cluster. Because `backstay serve` runs as a single "
-        "member, it cannot ask the other members which of the last WAL entries were committed.",
+        meaning="The data directory belongs to a multi-member cluster. Only the other members can confirm which of "
+        "its latest WAL entries were committed, and `backstay serve` cannot contact them because it runs as a single "
+        "member.",
         next_step="run etcd itself on this data directory. Alternatively, create a single-member cluster from a "
         "snapshot with `backstay snapshot restore FILE --data-dir NEW`, then start `backstay serve` with NEW as its "
         "data directory",
@@ -201,8 +201,8 @@ class SourceChanged(BackstayError):
         side=Side.YOU,
         meaning="Another process modified the file while backstay was reading it. The command was aborted because "
         "the result would have mixed old and new data.",
-        next_step="run the command again when the file is not being written to; if a script updates the file, have "
-        "it write to a temporary file and then rename it into place",
+        next_step="run the command again when no other process is writing to the file. If a script updates the file, "
+        "change the script to write a temporary file and then rename it",
         retryable=True,
     )
 

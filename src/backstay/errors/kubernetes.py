@@ -19,8 +19,8 @@ class EncryptionKeysLost(BackstayError):
         code="encryption-keys-lost",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The EncryptionConfiguration that backstay was asked to generate would be missing keys that are "
-        "still in use, so the API server would be unable to decrypt some stored objects.",
+        meaning="backstay did not generate the EncryptionConfiguration because the new file would be missing keys "
+        "that are still in use. Without those keys, the API server cannot decrypt some stored objects.",
         next_step="pass the API server's current file with --encryption-config so that backstay can copy its keys "
         "into the new file",
     )
@@ -31,7 +31,8 @@ class KmsPluginFailed(BackstayError):
         code="kms-plugin-failed",
         exit_status=ExitStatus.KEY_OR_PERMISSION,
         side=Side.YOU,
-        meaning="The KMS plugin failed to decrypt a key. Either it is not listening on its socket or it rejected the request.",
+        meaning="The KMS plugin failed to decrypt a key. The plugin either rejected the request or is not listening "
+        "on its socket.",
         next_step="check that the plugin is running on this host. With the `kube` commands, you can specify a "
         "different socket with --kms-socket, or decrypt without the plugin by passing --kms-keys FILE",
     )
@@ -74,8 +75,8 @@ class ResourceUnknown(BackstayError):
         code="resource-unknown",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The source does not contain a resource type with that name. It is neither a built-in Kubernetes "
-        "type nor defined by a CustomResourceDefinition.",
+        meaning="The resource type was not found in the source. The name does not match a built-in Kubernetes type "
+        "or a CustomResourceDefinition.",
         next_step="specify the type as you would for kubectl (pods, deploy, deployments.apps); run `backstay kube "
         "counts SOURCE` to list the available kinds",
     )
@@ -138,9 +139,8 @@ class PatchInvalid(BackstayError):
         code="patch-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The --patch file could not be applied, so no changes were made. Possible causes are an unreadable "
-        "file, a patch that does not match any object or fails to apply, or a patched object that the API server "
-        "rejects.",
+        meaning="The --patch file could not be applied, so no changes were made. The file may be unreadable, a patch "
+        "may have failed or may not match any object, or the API server may have rejected a patched object.",
         next_step="fix the file. It uses the same format as `patches` in kustomize: a list of entries with `target` "
         "and `patch` fields",
     )
@@ -185,7 +185,7 @@ class KubernetesKey(BackstayError):
         code="kubernetes-key",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The key is managed by a Kubernetes API server, or its value is encrypted. Writing it directly to "
-        "etcd can corrupt it.",
+        meaning="The key is managed by a Kubernetes API server, or its value is encrypted. Writing to this key "
+        "directly in etcd can corrupt the stored data.",
         next_step="modify the object with kubectl, or restore it from a backup with `backstay kube restore SOURCE TYPE/NAME`",
     )

@@ -8,7 +8,7 @@ class InstallationUnclear(BackstayError):
         code="installation-unclear",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="backstay cannot determine which etcd instance on this host to recover, or how to recover it. For "
+        meaning="backstay cannot determine how to recover etcd on this host, or which etcd instance to recover. For "
         "example, a manifest may be unreadable, or there may be two data directories.",
         next_step="fix the problem described in the error message; if there are two data directories, select one "
         "with --data-dir DIR",
@@ -33,11 +33,11 @@ class SourceUnclear(BackstayError):
         code="source-unclear",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="backstay needs you to choose which data to use, and does not choose automatically even with --yes. "
-        "Usually, `backstay recover` has found several backups or data directories that each contain data missing "
-        "from the others, because etcd was wiped or restored or many keys were deleted. This error also occurs when "
-        "`recover` cannot decide between the backed-up CA and the current CA, when the restore point for `kube "
-        "restore` is ambiguous, or when `restore` finds two clusters with the same name.",
+        meaning="You must choose which data to use; backstay does not choose automatically, even with --yes. This "
+        "usually happens after etcd was wiped or restored, or after many keys were deleted. `backstay recover` then "
+        "finds several backups or data directories, none of which contains all the data. You must also choose if the "
+        "backed-up CA differs from the current CA, if the restore point for `kube restore` is ambiguous, or if "
+        "`restore` finds two clusters with the same name.",
         next_step="specify the backup or data directory to recover from with `backstay recover --from SOURCE`; to "
         "compare two candidates, run `backstay kube diff A B`",
     )
@@ -48,8 +48,8 @@ class ClusterHealthy(BackstayError):
         code="cluster-healthy",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="backstay did not start the recovery because the cluster is healthy, and recovering it could "
-        "overwrite current data with older data.",
+        meaning="backstay did not start the recovery because the cluster is healthy. A recovery could overwrite "
+        "current data with older data.",
         next_step="to replace the data anyway, add --cluster-name NAME, where NAME is the etcd member name (--name) "
         "on this host",
     )
@@ -125,9 +125,8 @@ class ManifestLost(BackstayError):
         code="manifest-lost",
         exit_status=ExitStatus.ERROR,
         side=Side.YOU,
-        meaning="During a recovery, backstay stops static pods by temporarily moving their manifests to another "
-        "directory. It expects each manifest to be in exactly one of the two directories, but found one in both or "
-        "in neither.",
+        meaning="A static pod manifest is missing or duplicated. During a recovery, backstay stops static pods by "
+        "moving their manifests to another directory, so each manifest must be in exactly one of the two directories.",
         next_step="if the manifest is missing, place it at the path shown in the error message; if there are two, "
         "delete the one that you do not need",
     )
@@ -169,14 +168,14 @@ class HostBound(BackstayError):
         code="host-bound",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="This host is waiting for another host to create the new cluster, because `backstay recover "
-        "--stand-by --for` was run here. Starting etcd here as well could result in two clusters with different data "
-        "(split brain).",
-        next_step="choose one of the following options. In these examples, this host's etcd member is named cp2 and "
-        "is waiting for cp1. (1) Finish the recovery on cp1, which then prints the command to run on cp2. (2) To "
-        "create the cluster on cp2 instead, provided that cp1 has not created it yet, run `sudo backstay recover "
-        "--stand-by --for cp2` on cp1. Then run your command again on cp2 with the --seen option that cp1 printed. "
-        "(3) If cp1 is permanently lost, run your command again on cp2 with --gone cp1",
+        meaning="This host was put on standby with `backstay recover --stand-by --for` and is waiting for another "
+        "host to create the new cluster. Starting etcd on both hosts could result in two clusters with different "
+        "data (split brain).",
+        next_step="choose one of the following options, in which cp2 is this host and cp1 is the host that it is "
+        "waiting for. (1) Finish the recovery on cp1, which then prints the command to run on cp2. (2) If cp1 has "
+        "not created the cluster yet, you can create it on cp2 instead. Run `sudo backstay recover --stand-by --for "
+        "cp2` on cp1, then run your command again on cp2 with the --seen option that cp1 printed. (3) If cp1 is "
+        "permanently lost, run your command again on cp2 with --gone cp1",
     )
 
 
@@ -185,9 +184,9 @@ class DirectoryOutdone(BackstayError):
         code="directory-outdone",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The recovery could lose writes that etcd has already acknowledged to clients, because another host "
-        "has data that is not in the backup or data directory being recovered. Either that host is at a later "
-        "revision, or it has different data at the same revision, which means that one of the two is incorrect.",
+        meaning="The recovery could lose acknowledged writes, because another host has data that is missing from the "
+        "recovery source. That host either is at a later revision or has different data at the same revision. If the "
+        "revisions are equal, one of the two copies is incorrect.",
         next_step="if the other host has newer data, run the recovery there. If the revisions are equal, copy both "
         "data directories to one host and compare them with `backstay kube diff A B`. To recover from this host's "
         "data anyway, confirm with --cluster-name NAME, where NAME is the etcd member name (--name) on this host",
@@ -199,8 +198,8 @@ class FounderUnknown(BackstayError):
         code="founder-unknown",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="backstay cannot determine whether the --join URL points to the recovered cluster or to members of "
-        "the old cluster that are still running. This host must not join the old cluster.",
+        meaning="backstay cannot determine whether the --join URL points to the recovered cluster or to the old "
+        "cluster, whose members may still be running. This host must not join the old cluster.",
         next_step="identify the recovered cluster by passing the ID of one of its members: `backstay recover --join "
         "URL --founder ID`. You can copy the full command from the end of the `recover` output on the host that you "
         "recovered first",
@@ -273,7 +272,7 @@ class HostUnreachable(BackstayError):
         code="host-unreachable",
         exit_status=ExitStatus.SOURCE_UNREACHABLE,
         side=Side.YOU,
-        meaning="backstay could not be run over SSH with sudo on one of the hosts listed in --hosts, or the "
+        meaning="backstay could not run on one of the hosts in --hosts because SSH or sudo failed, or because the "
         "connection was lost. That host may still be running etcd and may have the most recent data.",
         next_step="check that you can log in to the host over SSH and run backstay there with sudo",
     )

@@ -54,8 +54,9 @@ class RecipientsTooFew(BackstayError):
         code="recipients-too-few",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="An encrypted repository requires at least two recipients (keys that can decrypt the backups), one "
-        "of which must be kept offline. With only one key, losing it would make all backups unreadable.",
+        meaning="An encrypted repository requires at least two recipients (keys that can decrypt the backups), and "
+        "one of them must be kept offline. This ensures that losing a single key does not make all backups "
+        "unreadable.",
         next_step="add a recipient. For a new repository, run `backstay init REPO --recipient AGE1`, where AGE1 is "
         "the recipient's public key. For an existing repository, run `backstay recipient add REPO LABEL AGE1 "
         "--root-key KIT --identity FILE`, where KIT is the recovery kit and FILE contains a private key that can "
@@ -136,12 +137,12 @@ class RepositoryRolledBack(BackstayError):
         code="repository-rolled-back",
         exit_status=ExitStatus.TAMPERED,
         side=Side.STORAGE,
-        meaning="The repository is missing backups or other files that this host has seen there before. Either they "
-        "were deleted, or the repository was replaced with an older copy or a different repository.",
+        meaning="The repository is missing backups or other files that were present when this host last accessed it. "
+        "Either the files were deleted, or the repository was replaced with an older copy or a different repository.",
         next_step="find out who modified the storage. If the change was intentional, reset this host's local state "
-        "for the repository: in the state directory (--state-dir, by default /var/lib/backstay for root), delete the "
-        "subdirectory named after the repository ID. This also deletes the host's signing key, so create a new one "
-        "with `backstay admit REPO --root-key FILE`, where FILE is the recovery kit",
+        "by deleting the directory named after the repository ID from the state directory (--state-dir; for root, "
+        "the default is /var/lib/backstay). This also deletes the host's signing key. Create a new key with "
+        "`backstay admit REPO --root-key FILE`, where FILE is the recovery kit",
     )
 
 
@@ -302,9 +303,9 @@ class CopyDiverged(BackstayError):
         code="copy-diverged",
         exit_status=ExitStatus.TAMPERED,
         side=Side.STORAGE,
-        meaning="The copy was aborted because the target repository has diverged from the source repository. Either "
-        "a file differs between the two, or the target contains backups that are missing from the source for a "
-        "reason other than normal expiry. No existing files in the target were modified.",
+        meaning="The copy was aborted because the source and target repositories have diverged. Either a file "
+        "differs between them, or the source is missing backups that exist in the target and that did not expire "
+        "normally. No existing files in the target were modified.",
         next_step="determine which of the two repositories is correct, then copy it to an empty location",
     )
 
@@ -341,9 +342,9 @@ class CompanionUnreadable(BackstayError):
         side=Side.YOU,
         meaning="A certificate or other control-plane file could not be added to the backup because it is missing, "
         "unreadable or too large.",
-        next_step="run the command on the host where the files are located, as a user with permission to read them. "
-        "Check that each value of --with-companions (or `companions` in backstay.toml) is either the host's "
-        "installation type, such as kubeadm, k3s or rke2, or an existing path",
+        next_step="run the command on the host that has the files, as a user who can read them. Also check "
+        "--with-companions (or `companions` in backstay.toml): each value must be an existing path or the host's "
+        "distribution, such as kubeadm, k3s or rke2",
     )
 
 
@@ -352,10 +353,10 @@ class RetentionRefused(BackstayError):
         code="retention-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="backstay did not apply the retention plan because it failed a safety check that guards against "
-        "mistakes and attacks. A plan fails if, for example, it would delete too many backups or very recent ones, "
-        "or if the latest backup is unverified. With --identity, backstay also rejects the plan if the latest backup "
-        "is missing most of the etcd keys.",
+        meaning="The retention plan was not applied because it failed a safety check. These checks guard against "
+        "mistakes and attacks. For example, a plan is rejected if it would delete too many backups or very recent "
+        "backups, or if the latest backup is unverified. With --identity, backstay also checks that the latest "
+        "backup is not missing most of the etcd keys.",
         next_step="review the plan with `backstay retention plan REPO`; if it is correct, add --allow CHECK for each "
         "safety check shown in parentheses in the error message",
     )
@@ -378,8 +379,8 @@ class BackupProtected(BackstayError):
         code="backup-protected",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="The backup cannot be deleted for one of these reasons: it is protected by a hold, it is locked by "
-        "the storage backend, or there is no newer valid backup. No changes were made to any repository.",
+        meaning="The backup cannot be deleted because it is protected by a hold or a storage lock, or because no "
+        "newer valid backup exists. No changes were made to any repository.",
         next_step="depending on the cause, release the hold that protects the backup, wait for the storage lock to "
         "expire, or take a new backup. Then run the command again",
     )
@@ -414,7 +415,7 @@ class LeaseLost(BackstayError):
         code="lease-lost",
         exit_status=ExitStatus.LEASE_HELD,
         side=Side.YOU,
-        meaning="This command lost its lock on the repository to another host while it was pruning old backups or "
-        "merging their data files. The command stopped without deleting any more files.",
+        meaning="Another host took over the repository lock while this command was pruning old backups or merging "
+        "data files. The command stopped without deleting any more files.",
         next_step="wait for the other host to finish, then run the command again to complete the remaining work",
     )

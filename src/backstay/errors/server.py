@@ -21,7 +21,7 @@ class SettingUnsupported(BackstayError):
         side=Side.YOU,
         meaning="`backstay serve` cannot start because it does not support this etcd setting.",
         next_step="remove the setting, or run etcd instead of `backstay serve`. etcd can use the same data "
-        "directory, but it cannot decrypt values that were encrypted with --encryption-config",
+        "directory, but cannot decrypt values that were encrypted with --encryption-config",
     )
 
 

@@ -76,8 +76,8 @@ class StorageCertificate(BackstayError):
         code="storage-certificate",
         exit_status=ExitStatus.STORAGE,
         side=Side.YOU,
-        meaning="The server certificate was rejected because this host does not trust its CA, or because it has "
-        "expired or was issued for a different host name.",
+        meaning="The server certificate was rejected because it has expired, was issued for a different host name, "
+        "or is signed by a CA that this host does not trust.",
         next_step="if this host does not trust the CA, add the CA certificate file to the location, as in "
         "`s3://BUCKET/PREFIX?ca=/path/of/ca.pem`; otherwise, replace the server certificate",
     )
@@ -89,10 +89,10 @@ class StorageFull(BackstayError):
         exit_status=ExitStatus.STORAGE,
         side=Side.STORAGE,
         meaning="The storage backend is full or a quota has been exceeded. No partial backup was left behind.",
-        next_step="increase the quota or keep fewer backups. To free up space, shorten the retention period in "
-        "backstay.toml, run `backstay retention plan REPO`, and then run `backstay retention apply REPO --plan HASH` "
-        "with the hash and --allow options shown in the plan. After one day, `backstay retention sweep REPO` deletes "
-        "the expired backups. These commands work even when the storage is full",
+        next_step="increase the quota or keep fewer backups. To keep fewer backups, shorten the retention period in "
+        "backstay.toml and run `backstay retention plan REPO`. Then run `backstay retention apply REPO --plan HASH` "
+        "with the hash and --allow options shown in the plan. One day later, run `backstay retention sweep REPO` to "
+        "delete the expired backups. These commands work even when the storage is full",
     )
 
 
@@ -174,9 +174,9 @@ class BlobNameInvalid(BackstayError):
         code="blob-name-invalid",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="The object name is invalid. For compatibility with all storage backends, a name must be a relative "
-        "path within the length limit, must contain only supported characters, and must not have a path component "
-        "that begins with a dot.",
+        meaning="The object name is invalid. To work with all storage backends, a name must be a relative path that "
+        "uses only supported characters and does not exceed the length limit. Path components cannot begin with a "
+        "dot.",
         next_step="use only letters, digits and `._+=@,-`, with `/` as the path separator",
     )
 
@@ -186,8 +186,8 @@ class BlobTooLarge(BackstayError):
         code="blob-too-large",
         exit_status=ExitStatus.STORAGE,
         side=Side.BACKSTAY,
-        meaning="An object is too large. Either a stored object is larger than backstay expects, or an upload with "
-        "overwrite protection exceeds the 64 MiB limit for such uploads.",
+        meaning="An object is too large. Either a stored object is larger than expected, or an upload exceeds the 64 "
+        "MiB limit that applies when overwriting is not allowed.",
         next_step="if a backstay command fails with this error, report it as a bug. If you are uploading through the "
         "backstay Python library, write smaller objects or allow overwriting",
     )

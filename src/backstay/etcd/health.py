@@ -135,7 +135,9 @@ def choose_snapshot_member(healths: Sequence[EndpointHealth]) -> SnapshotChoice:
         if followers:
             best = max(followers, key=_applied)
             return SnapshotChoice(
-                best, f"{_name(best)} is a healthy follower{_lag(best, highest)}, which avoids extra load on the leader"
+                best,
+                f"{_name(best)} is a healthy follower{_lag(best, highest)}; using a follower avoids extra load on "
+                "the leader",
             )
         leaders = [health for health in close if health.status is not None and health.status.is_leader]
         if leaders:
@@ -144,8 +146,8 @@ def choose_snapshot_member(healths: Sequence[EndpointHealth]) -> SnapshotChoice:
         best = max(serving, key=_applied)
         return SnapshotChoice(
             best,
-            f"{_name(best)} is the most up-to-date member that is serving reads, although it is "
-            f"{highest - _applied(best)} entries behind",
+            f"{_name(best)} is {highest - _applied(best)} entries behind, but is the most up-to-date member that can "
+            "serve reads",
         )
     best = max(voters, key=_applied)
     said = best.problem.why or best.problem.what if best.problem is not None else "no response"

@@ -6,9 +6,9 @@ _ASK_RUN = "run `backstay run --now` on the backup host, which either takes a ne
 BACKUP_UNREADABLE = FindingKind(
     "backup-unreadable",
     Severity.WARNING,
-    "Some values in the backup cannot be decrypted because its EncryptionConfiguration is missing or does not "
-    "contain the required key. A running API server may still have the key in memory. backstay retains the last "
-    "backup that can be fully decrypted.",
+    "Some values in the backup cannot be decrypted because the backup does not contain the required encryption key. "
+    "Its EncryptionConfiguration is either missing or incomplete. A running API server may still have the key in "
+    "memory. backstay retains the last backup that can be fully decrypted.",
     f"do not restart the API servers; {_ASK_RUN}",
     Route(is_urgent=True),
 )
@@ -30,8 +30,8 @@ BACKUP_DIVERGED = FindingKind(
 KEYS_CHANGED = FindingKind(
     "keys-changed",
     Severity.WARNING,
-    "The EncryptionConfiguration has changed since the last backup, so the change archive may contain values that no "
-    "backed-up key can decrypt.",
+    "The EncryptionConfiguration has changed since the last backup. Changes archived since then may be encrypted "
+    "with a key that has not been backed up.",
     "run `backstay run --now`, or wait for the next run, which takes a backup automatically",
 )
 
@@ -64,8 +64,7 @@ COMPANION_NOT_MOUNTED = FindingKind(
 COMPANIONS_NOT_CONFIGURED = FindingKind(
     "companions-not-configured",
     Severity.WARNING,
-    "This host has keys or tokens that are required to restore the cluster, but backstay.toml does not include them "
-    "in the backups.",
+    "This host has keys or tokens that are required to restore the cluster, but backstay is not configured to back them up.",
     "add your distribution, such as kubeadm, to the cluster's `companions` list in backstay.toml",
 )
 AUTHORITY_KEY_ELSEWHERE = FindingKind(
@@ -157,10 +156,10 @@ KIT_RELEASE_UNKNOWN = FindingKind(
 BACKUP_UNCOMPARED = FindingKind(
     "backup-uncompared",
     Severity.WARNING,
-    "etcd may have lost data while a backup host was replaced or lost its state directory. backstay normally detects "
-    "data loss by comparing each backup with the previous one, but that comparison was missed. During the same "
-    "period, etcd lost many keys, was rolled back or was replaced by a different cluster. The earlier backup is "
-    "therefore retained until you release it.",
+    "etcd may have lost data while a backup host was being replaced or had lost its state directory. During that "
+    "period, etcd lost many keys, was rolled back or was replaced by a different cluster. backstay could not run its "
+    "usual data loss check, which compares each backup with the previous one. It therefore retains the earlier "
+    "backup until you release it.",
     "compare the backup with etcd by running `sudo backstay recover --plan --identity FILE`. If no data is missing, "
     "allow the backup to expire with `backstay hold remove REPO ID --reason TEXT`. If the backup is a plain file, "
     "create an empty file named NAME.released next to it instead",
@@ -186,9 +185,9 @@ HISTORY_BREAK = FindingKind(
 KEYS_NOT_BACK = FindingKind(
     "keys-not-back",
     Severity.NOTE,
-    "At least 90% of the deleted keys exist again, so the mass deletion warning has been cleared. The last backup "
-    "taken before the deletion remains on hold (protected from expiry) until all keys are restored or you remove the "
-    "hold.",
+    "At least 90% of the deleted keys have been restored or recreated, so the mass deletion warning has been "
+    "cleared. The last backup taken before the deletion is protected by a hold, and will not expire until all keys "
+    "are restored or you remove the hold.",
     "if you do not need the keys that are still missing, let the backup expire by removing its hold; `backstay hold "
     "list REPO` lists the holds",
 )

@@ -5,8 +5,8 @@ from backstay.errors.findings import Alert, FindingKind, Route, Severity
 ALERT_UNRESOLVED = FindingKind(
     "alert-unresolved",
     Severity.WARNING,
-    "The alert receiver file is missing or invalid. Backups continue, but alerts are not delivered to the receiver "
-    "that `alert` in backstay.toml refers to.",
+    "The file that contains the alert receiver's URL is missing or invalid. Backups continue, but alerts cannot be "
+    "delivered to this receiver, which is configured with `alert` in backstay.toml.",
     "write the webhook URL to that file, set its mode to 0600, and run `sudo backstay config check --test-alert`. "
     "For a CronJob, create the Secret described in the output of `backstay deploy cronjob` or the Helm chart",
     Route(is_urgent=True, is_immediate=True),
@@ -15,7 +15,7 @@ ALERT_UNRESOLVED = FindingKind(
 POINTS_DISPUTED = FindingKind(
     "points-disputed",
     Severity.WARNING,
-    "A host has marked backups for deletion in violation of the retention policy. Their files still exist, and "
+    "A host has marked backups for deletion in violation of the retention policy. The backups still exist, and "
     "scheduled runs will not delete them.",
     "to keep the backups, run `backstay retention undelete REPO --all --reason TEXT`. If the deletion was "
     "intentional, confirm it with `backstay delete REPO BACKUP` on this host, or shorten the retention period in "
@@ -29,10 +29,10 @@ ACKNOWLEDGE = 'add "keys-on-host" to `accept_warnings` in backstay.toml'
 KEYS_ON_HOST = FindingKind(
     "keys-on-host",
     Severity.WARNING,
-    "The recovery kit or operator.key is stored on the host that is being backed up, and no off-host copy of the "
-    "current keys has been tested. If the host is lost, you may be unable to decrypt the backups. This warning "
-    "starts one day after setup and is downgraded to a note once you have tested a copy. Deleting the files does not "
-    "clear the warning.",
+    "The recovery kit or operator.key is still stored on the host that is being backed up. You have not tested a "
+    "copy of the current keys from another machine, so you may be unable to decrypt the backups if this host is "
+    "lost. This warning appears one day after setup and becomes a note once you have tested a copy. Deleting the "
+    "files does not clear the warning.",
     "copy the keys to another machine and test the copy by pasting or piping it into `sudo backstay recipient test "
     "--identity -` on this host. Delete the originals only after the test passes. To acknowledge the risk instead, "
     f"{ACKNOWLEDGE}",
@@ -43,7 +43,7 @@ PLAIN_COPY_BAD = FindingKind(
     "plain-copy-bad",
     Severity.ERROR,
     "A backup file is corrupt: its size or SHA-256 checksum does not match its .json metadata file.",
-    "restore a different backup; find out what modified the file, then delete it manually",
+    "restore a different backup. Find out what modified the corrupt file, then delete the file manually",
 )
 
 RETENTION_WAITS = FindingKind(
@@ -58,10 +58,10 @@ RETENTION_WAITS = FindingKind(
 )
 
 ADD_MAINTAIN = (
-    "add `maintain = true` under [clusters.{}] in backstay.toml so that `backstay run` runs drills (restore tests) "
-    "and deletes expired backups. To use a separate maintenance host instead, run `backstay admit REPO --maintainer "
-    "--root-key KIT` on that host, followed by `backstay run --identity FILE`, where FILE is the private key for the "
-    "backups"
+    "add `maintain = true` under [clusters.{}] in backstay.toml, so that `backstay run` performs restore tests "
+    "(drills) and deletes expired backups. Alternatively, set up a separate maintenance host. On that host, run "
+    "`backstay admit REPO --maintainer --root-key KIT` and then `backstay run --identity FILE`, where FILE is the "
+    "private key for the backups"
 )
 _LET_MAINTAIN = ADD_MAINTAIN.format("NAME")
 ASK_RUN = (
@@ -72,7 +72,9 @@ RUN_OR_RETIRE = (
     "run `backstay run --now --cluster NAME` on the backup host. If the cluster has been decommissioned, renamed or "
     "moved to another repository, retire it with `backstay retention retire REPO --cluster NAME`"
 )
-REVOKE_SILENT = "check that host and its timer; if the host has been decommissioned, run `{}`"
+REVOKE_SILENT = (
+    "check that the host is up and that its backup timer is running; if the host has been decommissioned, run `{}`"
+)
 RPO_BREACHED = FindingKind(
     "rpo-breached",
     Severity.ERROR,
@@ -92,9 +94,9 @@ RTO_BREACHED = FindingKind(
 RTO_UNMEASURED = FindingKind(
     "rto-unmeasured",
     Severity.WARNING,
-    "The restore time is unknown because no drill (restore test) has been recorded. If you use a built-in backup "
-    "policy, this is reported as a note for the first three days and as a warning after that. If you use a custom "
-    "policy ([tiers.NAME] in backstay.toml), it is always reported as a warning.",
+    "The restore time is unknown because no drill (restore test) has been recorded. With a built-in backup policy, "
+    "this note becomes a warning after three days. With a custom policy ([tiers.NAME] in backstay.toml), it is a "
+    "warning from the start.",
     _LET_MAINTAIN,
     Route(explained_by=(Alert.CHECKS,)),
 )
@@ -124,8 +126,8 @@ DELETION_OVERDUE = FindingKind(
 BACKUP_LEFT_BEHIND = FindingKind(
     "backup-left-behind",
     Severity.NOTE,
-    "A host's last backup is being retained because it was never compared with a later backup. backstay uses this "
-    "comparison to detect data loss before it lets a backup expire. The comparison did not happen because the host "
+    "A host's last backup is being retained because it was never compared with a later backup. Before a backup can "
+    "expire, backstay compares it with a later one to detect data loss. This check could not run because the host "
     "was removed or lost its state directory.",
     "if etcd has not lost any data since that backup, allow the backup to expire with `backstay hold remove REPO ID "
     "--reason TEXT`",
@@ -171,8 +173,8 @@ COPY_TAMPERED = FindingKind(
     Severity.ERROR,
     "A repository is corrupt or has been tampered with: a signature or checksum is invalid, or previously stored "
     "backups are missing.",
-    "do not restore from this repository. Check who has write access to it and whether a lifecycle rule is deleting "
-    "its files, then run `backstay repair REPO`",
+    "do not restore from this repository. Check who has write access to the storage and whether a lifecycle rule is "
+    "deleting files, then run `backstay repair REPO`",
     Route(explained_by=(Alert.CHECKS,)),
 )
 COPIES_MISSING = FindingKind(
@@ -195,8 +197,8 @@ VERIFICATION_OLD = FindingKind(
 VERIFICATION_FAILED = FindingKind(
     "verification-failed",
     Severity.ERROR,
-    "A backup failed verification and has not passed since. It may not be restorable. Failed drills (restore tests) "
-    "are reported separately as `drill-failed`.",
+    "A backup failed its most recent verification and may not be restorable. Failed drills (restore tests) are "
+    "reported separately as `drill-failed`.",
     "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason, where FILE is a private key "
     "for the backups. Restore only backups that pass verification. If files are corrupt, run `backstay repair REPO`",
     Route(explained_by=(Alert.CHECKS,)),
@@ -238,9 +240,8 @@ DEFRAGMENTATION_FAILED = FindingKind(
 DEFRAGMENTATION_SKIPPED = FindingKind(
     "defragmentation-skipped",
     Severity.WARNING,
-    "The scheduled defragmentation skipped a member. Defragmentation needs enough free disk space for a copy of the "
-    "database. Either the member does not have enough space, or backstay could not check the free space and the "
-    "cluster has no other members.",
+    "The scheduled defragmentation skipped a member that may not have enough free disk space for a copy of its "
+    "database. Either the disk is too full, or backstay could not check the free space on the cluster's only member.",
     "make sure that the member has enough disk space for a copy of its database, then run `sudo backstay defragment` "
     "on this host",
     Route(alert=None),
@@ -248,8 +249,8 @@ DEFRAGMENTATION_SKIPPED = FindingKind(
 TROUBLE_OPEN = FindingKind(
     "trouble-open",
     Severity.WARNING,
-    "The last run on a host did not meet a requirement in backstay.toml, such as an object lock, a recipient or the "
-    "retention policy.",
+    "The last run on a host failed to meet a requirement that is configured in backstay.toml. The requirement may "
+    "concern object lock, a recipient or the retention policy, for example.",
     "fix the reported problem, then run `backstay run --now` to confirm that it is resolved",
     Route(alert=None),
 )
@@ -291,9 +292,9 @@ ARCHIVE_FAILING = FindingKind(
 ARCHIVE_GAP = FindingKind(
     "archive-gap",
     Severity.WARNING,
-    "The change archive has a gap because a file is missing, corrupt or forged. Point-in-time recovery is not "
-    "possible between that file and the next backup. `backstay status` reports this code, while `verify` reports the "
-    "same problem as archive-damaged.",
+    "The change archive has a gap because a file is missing, corrupt or forged. You cannot restore to a point in "
+    "time between the start of the gap and the next backup. `backstay status` uses this code; `backstay verify` "
+    "reports the same problem as `archive-damaged`.",
     "run `backstay backup REPO` on the archiving host; if that host still has a local copy of the missing changes, "
     "the new backup repairs the gap",
 )
@@ -326,8 +327,8 @@ TIMER_REMOVED = FindingKind(
 TIMER_SLOW = FindingKind(
     "timer-slow",
     Severity.NOTE,
-    "The backup timer on this host does not run often enough, because it was generated by an earlier version or for "
-    "different settings. Backups may be late. If a namespace is deleted between runs, etcd may compact its history "
-    "before backstay can back it up.",
+    "The backup timer on this host does not run often enough, because it was generated by an earlier version of "
+    "backstay or for different settings. Backups may be late. In addition, if a namespace is deleted between two "
+    "runs, etcd may compact the deleted objects before backstay can back them up.",
     "run `sudo backstay deploy systemd --start`",
 )

@@ -38,7 +38,7 @@ _LONGEST_REASON = 200
     "--reason",
     default="",
     metavar="TEXT",
-    help="The reason for muting alerts, which is visible to anyone with read access to the storage.",
+    help="The reason for muting alerts. Anyone with read access to the storage can see this text.",
 )
 @switch_option("--end", help="End the silence now.")
 @click.option("--cluster", default="", metavar="NAME", help="The cluster to use, if backstay.toml defines several.")
@@ -50,9 +50,9 @@ def command(call: Call, *, length: str, reason: str, end: bool, cluster: str, ac
     RPO, and active alerts remain active. If a problem persists when the silence ends, an alert is sent then. A new silence replaces
     the previous one.
 
-    The silence is stored as a signed note in the repositories, so they must trust this host (see `backstay admit`). The exit
-    status is 3 if the note could not be stored in a repository. External heartbeat checks, such as Healthchecks, must be paused
-    separately.
+    The silence is stored as a signed note in the repositories, so this host needs a trusted signing key (see `backstay admit`).
+    The exit status is 3 if the note could not be stored in a repository. External heartbeat checks, such as Healthchecks, must be
+    paused separately.
     """
     duration = _duration(length, reason, end=end)
     file = access.configuration_file()
@@ -69,8 +69,9 @@ def command(call: Call, *, length: str, reason: str, end: bool, cluster: str, ac
         call.reporting.warn(f"the silence could not be recorded in {name}: {problem}", code=problem.kind.code)
     for name in result.misdated_in:
         call.reporting.warn(
-            f"this host's clock differs from the storage clock of {name} by more than 5 minutes, so other hosts and "
-            "Prometheus may ignore the silence or apply it at the wrong time; correct the clock and run the command again",
+            f"the clocks of this host and the storage for {name} differ by more than 5 minutes. Other hosts and "
+            "Prometheus may ignore the silence or apply it at the wrong time. Correct the clock and run the command "
+            "again",
             code=STORE_CLOCK_DIFFERS.code,
         )
     plain = {

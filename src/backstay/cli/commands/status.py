@@ -65,10 +65,14 @@ def command(
 
     The first line reports OK or describes the problem. It is followed by the amount of data currently at risk (RPO), the duration
     of the last restore test (RTO), and the state of each repository. Use -v to show recommendations and the next step for every
-    problem. If REPO is given, the command shows the clusters in that repository or directory of plain files; clusters that are not
-    in backstay.toml are checked against the RPO recorded by their last run. --config also accepts a directory of configuration
-    files. Multiple clusters are sorted by severity, worst first. With --hosts, the command queries each host, because run results
-    and the state of the local etcd member are available only on the host itself.
+    problem.
+
+    If REPO is given, the command shows the clusters in that repository or directory of plain files. Clusters that are not in
+    backstay.toml are checked against the RPO recorded by their last run. --config also accepts a directory of configuration
+    files. Multiple clusters are sorted by severity, worst first.
+
+    Some information is available only on the host itself, such as the results of its runs and the state of its etcd member. Use
+    --hosts to collect this information from each host.
 
     The command reads the repositories, so it works on any host that can access them. The exit status reflects the most severe
     problem: 6 for a forged or replaced repository, 4 for a failed verification, 5 if the RPO or RTO is exceeded or there are no

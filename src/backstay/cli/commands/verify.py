@@ -103,27 +103,29 @@ class Subset(click.ParamType[str]):
 @switch_option(
     "--record",
     default=True,
-    help="Store the result in the repository if this host has a signing key. Enabled by default; disable it with "
-    "--record=false.",
+    help="Store the verification result in the repository, which requires a signing key on this host. Enabled by "
+    "default; use --record=false to disable.",
 )
 @click.option(
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd binary for the `drilled` level. Default: this host's etcd, as for `drill`.",
+    help="The etcd binary to use for restore tests (--level drilled). Default: the etcd on this host, as for "
+    "`backstay drill`.",
 )
 @click.option(
     "--user",
     default="",
     metavar="NAME[:PASSWORD]",
-    help="An etcd user with the root role, for the `drilled` level; required if the backup has authentication enabled.",
+    help="The etcd user for restore tests (--level drilled). Required if the backup has authentication enabled. The "
+    "user must have the root role.",
 )
 @click.option(
     "--members",
     type=MEMBERS,
     default=1,
     show_default=True,
-    help="The number of etcd members to start for the `drilled` level.",
+    help="The number of etcd members to start for a restore test (--level drilled).",
 )
 def verify_backups(
     call: RepositoryCall,
@@ -141,10 +143,12 @@ def verify_backups(
     """Verify the backups in REPO up to a given verification level. Each level includes all lower levels.
 
     The levels are `listed` (the backup's files exist), `intact` (they are not corrupt), `authentic` (they are signed and can be
-    decrypted), `coherent` (no revisions are missing), `rebuilt` (a temporary restore matches the recorded hashes) and `drilled` (a
-    real etcd starts on the restored data). The first two levels do not require --identity. With --all, the least recently verified
-    backups are checked first. The exit status is 4 if a backup fails verification, and 3 if a check was skipped because a private
-    key or the etcd binary was missing.
+    decrypted), `coherent` (no revisions are missing), `rebuilt` (a temporary restore matches the recorded hashes) and `drilled`
+    (a real etcd starts on the restored data). The first two levels do not require --identity. With --all, the least recently
+    verified backups are checked first.
+
+    The exit status is 4 if a backup fails verification, and 3 if a check was skipped because a private key or the etcd binary was
+    missing.
 
     REPO can also be a snapshot file or a directory of snapshots. In that case every file is verified; the exit status is 4 if a
     file is corrupt, and 3 if a file is incomplete, unreadable or from a different cluster.
@@ -240,8 +244,8 @@ def _verify_files(call: RepositoryCall, level: str, at: str, cluster: str, subse
     if level == DRILLED or at != "latest" or cluster or subset:
         raise errors.Usage(
             f"`{call.location}` is {kind}, but --at, --cluster, --subset and the `drilled` level require a repository",
-            next_step="omit these options to verify every file, or run "
-            f"`{suggest(OWN, 'backstay drill {}', call.location)}` to start a real etcd on the latest valid one",
+            next_step="omit these options to verify every file. To test the latest valid file with a real etcd, run "
+            f"`{suggest(OWN, 'backstay drill {}', call.location)}`",
         )
     if not is_folder(path):
         return verify_file(call, path, call.access.unpacking(), Level[level.upper()])

@@ -32,8 +32,8 @@ SOURCE = "Source"
 def adopt_log_parameter() -> Option:
     """The option --adopt-log."""
     help_text = (
-        "When reading a data directory, also apply WAL entries that are not marked as committed, as `recover` does "
-        "when the WAL is intact."
+        "When reading a data directory, also apply WAL entries that are not marked as committed. `backstay recover` "
+        "does this by default if the WAL is intact."
     )
     return SwitchOption(["--adopt-log"], default=False, section=SOURCE, help=help_text)
 
@@ -45,8 +45,8 @@ def source_wal_dir_parameter() -> Option:
         type=click.Path(path_type=Path, readable=False),
         metavar="DIR",
         section=SOURCE,
-        help="For a data directory, the location of its WAL (etcd's --wal-dir). Default: taken from the etcd "
-        "manifest or systemd unit on this host.",
+        help="The WAL directory (etcd's --wal-dir) to use when reading a data directory. By default, it is read from "
+        "the etcd manifest or systemd unit on this host.",
     )
 
 

@@ -137,7 +137,8 @@ class RepositoryCall(Call):
         others = [entry.name for entry in entries if entry.name != self.name and entry.form is not Form.PLAIN]
         if others:
             self.reporting.note(
-                f"this applies only to {self.name}; omit the repository name to include {enumerated(others)}"
+                f"this command applies only to repository {self.name}; to also apply it to {enumerated(others)}, omit "
+                "the repository name"
             )
 
     def warn_of_wrong_keys(self, repository: Repository) -> None:
@@ -214,8 +215,8 @@ def repository_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--identity", "-i"], multiple=True, metavar="FILE", section=KEYS,
-               help="A file containing a private key (identity) that decrypts backups. May be repeated. Use `-` to "
-               "read the key from standard input or a hidden prompt, or `kms` to decrypt with Vault or AWS KMS."),
+               help="A file containing a private key (identity) for decrypting backups; may be repeated. Use `-` to "
+               "read the key from standard input or a prompt. Use `kms` to decrypt with Vault or AWS KMS."),
         SwitchOption(["--passphrase"], default=False, section=KEYS, help="Prompt for a passphrase that decrypts backups."),
         Option(["--state-dir"], metavar="DIR", section=KEYS, help="The directory for this host's signing keys and state."),
         *limit_parameters(),

@@ -302,7 +302,10 @@ def reporting_parameters(*, hidden: bool = False) -> list[click.Parameter]:
 
 def verbosity_parameter(*, hidden: bool = False) -> click.Parameter:
     """The option -v, which `Command.invoke` reads."""
-    help = "Show details and phases; -vv also shows the debug log, including every request."
+    help = (
+        "Show more detail, including each phase of the command. Use -vv to also show the debug log, which includes "
+        "every request."
+    )
     return collecting(
         ["-v", "--verbose", "verbosity"], "verbosity", count=True, section=OUTPUT, hidden=hidden, help=help
     )

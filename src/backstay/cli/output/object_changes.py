@@ -110,7 +110,7 @@ def change_patch(change: ObjectChange, colours: bool, *, managed_fields: bool = 
     else:
         lines = list(difflib.unified_diff(before, after, old, new, lineterm=""))
     if not lines:
-        yield f"# {printable(name)}: rewritten with identical content, or with changes to hidden values"
+        yield f"# {printable(name)}: the object was rewritten, but either its content is identical or only hidden values changed"
     for line in lines:
         yield painted(line, {"+": "green", "-": "red", "@": "cyan"}.get(line[:1], ""), colours)
 

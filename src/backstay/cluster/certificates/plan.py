@@ -243,8 +243,8 @@ def _notices(
         raise errors.PkiUnfit(
             f"`{path}` was not issued by the certificate authority in this directory",
             where=str(path),
-            next_step="move this certificate and its key to another directory, or replace etcd/ca.crt and "
-            "etcd/ca.key in this directory with the certificate and key of the issuing CA",
+            next_step="move this certificate and its key to another directory. Alternatively, replace etcd/ca.crt "
+            "and etcd/ca.key with the files of the CA that issued the certificate",
         )
     replace = f"move {path.name} and its key aside and rerun the command"
     notices = []

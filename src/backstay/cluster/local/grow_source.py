@@ -63,8 +63,8 @@ def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
                     where=str(directory),
                     why=f"its members are {names}; a single member's data may be incomplete",
                     next_step="save a snapshot of the cluster and specify that file with --from. If this is the only "
-                    f"remaining member, run `{suggest(OWN, _RESTORE, directory)}`, where NEW is a directory to "
-                    "create, then start the cluster with --from NEW",
+                    "remaining member, restore its data into a new directory with "
+                    f"`{suggest(OWN, _RESTORE, directory)}`, then start the cluster with --from NEW",
                 )
             _refuse_old_requests(directory, program)
             hashed = hash_kv_of(store, Revision(0), rule_of(program.version))
@@ -101,8 +101,8 @@ def _has_version_gaps(directory: Path, database: Database) -> bool:
         raise errors.SnapshotInvalid(
             f"cannot start a local cluster from `{directory}` because its members could diverge",
             where=str(directory),
-            why=f"etcd stored an incorrect version number for a key at revision {gap}, and would compute incorrect "
-            "versions again if it were started on this data (version-gap)",
+            why=f"etcd stored an incorrect version number for a key at revision {gap} (version-gap). Starting etcd on "
+            "this data would produce more incorrect version numbers",
             next_step="remove the affected history, then start the cluster again. To do so, run "
             f"`{suggest(OWN, 'backstay serve --data-dir {}', directory)}`, compact to the current revision and run "
             "`backstay ctl defrag`. This deletes old revisions but keeps all current keys",

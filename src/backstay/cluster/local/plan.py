@@ -172,15 +172,17 @@ def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpOptions) -
     steps = list(_first_steps(cluster))
     if grown.has_version_gaps:
         steps.append(
-            "rewrite the database without its compacted records, because they contain gaps in key versions that "
-            "would cause etcd to compute incorrect versions"
+            "remove the compacted records from the database, because their version numbers are not consecutive and "
+            "would cause etcd to miscalculate key versions"
         )
     steps.append(f"start etcd {cluster.program.version} as {first.name}, using the data in {cluster.source}")
     if grown.peer_urls != (first.peer_url,):
         steps.append(f"change its peer address from {', '.join(grown.peer_urls) or 'none'} to {first.peer_url}")
     steps += [f"add {member.name} as a learner, start it and promote it once it has caught up" for member in others]
-    steps.append(f"compare the HashKV of all members with the source directory at revision {grown.promise.revision}")
-    notices = [f"{cluster.source} will be used in place as member 1 of {len(cluster.members)}"]
+    steps.append(
+        f"check that every member has the same HashKV as the source directory at revision {grown.promise.revision}"
+    )
+    notices = [f"{cluster.source} will be used directly as the data directory of member 1 of {len(cluster.members)}"]
     if others:
         notices.append(
             "`backstay serve` will no longer be able to open this data directory; to convert it back to a "
@@ -216,7 +218,7 @@ def _going_on(cluster: LocalCluster, options: UpOptions) -> UpPlan:
     steps = ["start the stopped members, finish any interrupted steps and wait for each member to respond"]
     emptied = [member for member in cluster.members if member not in whole_members(cluster)]
     steps += [
-        f"remove the old member entry for {member.name}, add it as a learner and promote it" for member in emptied
+        f"remove {member.name} from the member list, add it again as a learner, then promote it" for member in emptied
     ]
     return UpPlan(cluster, False, None, None, tuple(steps), ())
 
@@ -252,5 +254,5 @@ def _free_ports(count: int, chance: random.Random) -> list[int]:
     raise errors.HostRefused(
         "not enough free ports on 127.0.0.1 for the members",
         why=f"{_PORT_ATTEMPTS} ports were tried",
-        next_step="stop processes that listen on many ports (`ss -ltnp` lists them), then try again",
+        next_step="free up some ports by stopping processes that use many of them (see `ss -ltnp`), then try again",
     )

@@ -70,7 +70,7 @@ def _advice(problem: errors.BackstayError, visit: Visit | None) -> dict[str, Any
         elif problem.kind.code in _IN_BROWSER:
             step = _IN_BROWSER[problem.kind.code]
         else:
-            label = "Next step (run commands on the console’s host; to change an option, restart the console)"
+            label = "Next step (run any commands on the console’s host, and restart the console to change an option)"
     return {"next_step": step, "step_label": label, "suggested_states": states}
 
 

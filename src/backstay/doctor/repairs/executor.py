@@ -168,8 +168,8 @@ class Executor:
             else "If the repair switched etcd to different data, then"
         )
         return (
-            f"etcd has stored {writes} since the repair. {condition} undoing it will switch etcd back to its previous "
-            "data. etcd will then no longer serve the new writes or the rest of its current data, but the files will "
+            f"etcd has stored {writes} since the repair. {condition} undoing the repair will switch etcd back to its "
+            "previous data. The current data, including the new writes, will no longer be served, but its files will "
             f"remain in {facts.data_dir}"
         )
 
@@ -231,7 +231,7 @@ class Executor:
             if waits_for_other_host(facts, diagnosis):
                 verdict, proof = (
                     RepairResult.APPLIED,
-                    "etcd is running, but is waiting for the certificates on the other hosts to be fixed",
+                    "etcd is running, but the certificates on the other hosts still need to be fixed",
                 )
             elif not facts.serves and isinstance(facts.log, Log) and (error := facts.log.error_since(began)):
                 proof += f"; last etcd error: {error}"
@@ -304,11 +304,14 @@ class Executor:
         """Compare etcd after the steps with etcd before them. `UNDONE` means that the steps must be undone."""
         before = journal.known_keys
         if not facts.serves and journal.served:
-            return RepairResult.UNDONE, "etcd was accepting requests before the repair, but not after it"
+            return RepairResult.UNDONE, "etcd was accepting requests before the repair, but is no longer accepting them"
         if not facts.serves:
             return RepairResult.APPLIED, "etcd is not accepting requests yet"
         if before is None:
-            return RepairResult.REPAIRED, "etcd is accepting requests; its keys could not be read before the repair"
+            return (
+                RepairResult.REPAIRED,
+                "etcd is accepting requests; its keys were not compared because they were unreadable before the repair",
+            )
         if (facts.revision or 0) < before.revision:
             proof = f"etcd was at revision {before.revision} before the repair, but is only at revision {facts.revision} now"
             return RepairResult.UNDONE, proof

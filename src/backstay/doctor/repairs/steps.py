@@ -422,7 +422,7 @@ class RenewKubeletCertificate(Step):
     can_be_undone = False
 
     def __str__(self) -> str:
-        return "sign a new client certificate for the kubelet and restart it"
+        return "issue a new client certificate for the kubelet, then restart the kubelet"
 
     def apply(self, machine: Machine) -> None:
         kubelet_certificate.renew(HostFiles(machine.host.root), machine.clock.now(), machine.disk)
@@ -549,8 +549,8 @@ class EncryptAgain(Step):
 
     def __str__(self) -> str:
         return (
-            "re-encrypt the objects that the API server cannot decrypt because two encryption keys have the same "
-            "name (each object keeps its original key)"
+            "re-encrypt the objects that the API server cannot decrypt because of a duplicate encryption key name "
+            "(each object keeps its original encryption key)"
         )
 
     def apply(self, machine: Machine) -> None:

@@ -112,7 +112,11 @@ def _without_keys(stored: StoredFacts) -> str:
     """The file can lag behind the write-ahead log, so an empty file alone does not show an empty store."""
     applied = stored.inspection.contents.consistent_index if stored.inspection is not None else None
     later = stored.log.last.index - (applied or 0)
-    return f"no keys in the database, but {counted(later, 'later record')} in the WAL" if later > 0 else "no keys"
+    return (
+        f"the database contains no keys, but the WAL contains {counted(later, 'newer record')}"
+        if later > 0
+        else "no keys"
+    )
 
 
 def _settings(facts: Facts) -> CellDraft:

@@ -36,8 +36,8 @@ def locked_out(facts: Facts, proof: Finding) -> Advice:
         return Decision(task, suggest(READ_ONLY, "sudo kubeadm certs check-expiration"))
     if result.has_binding is None:
         return Decision(
-            f"recreate the role binding for the group in {ADMIN_CONF}, using a kubeconfig that belongs to the "
-            "system:masters group"
+            f"recreate the role binding for the group in {ADMIN_CONF}. To do so, use a kubeconfig whose user is in "
+            "the system:masters group"
         )
     if result.has_binding:
         look = suggest(READ_ONLY, "sudo kubectl describe clusterrolebinding {} --kubeconfig {}", *_BINDING)

@@ -43,9 +43,9 @@ _REPAIR_THE_WAY = (
     "rejected, renew it. Do not restore a backup"
 )
 _FIND_THE_SERVER = (
-    "run doctor again, because a brief etcd stall can make the API server report that it is not ready. If the result "
-    "is the same, kubectl is connecting to an API server on another host, so run doctor on that host. Do not restore "
-    "a backup"
+    "run doctor again, because the API server can briefly report that it is not ready when etcd stalls. If the "
+    "result is the same, kubectl is using the API server on another host; run doctor on that host. Do not restore a "
+    "backup"
 )
 
 
@@ -66,8 +66,8 @@ def readiness(facts: Facts) -> Iterator[Finding]:
         yield API_SERVER_NOT_READY.at("API server", server.why_kubectl_fails, remedy=task)
     elif server.ready in CLOSED and server.kubectl is None:
         why = (
-            f"it rejected doctor's request with HTTP status {server.ready}, and requests with this host's kubeconfig "
-            "files also failed"
+            f"the API server rejected doctor's request with HTTP status {server.ready}; requests that used this "
+            "host's kubeconfig files also failed"
         )
         remedy = advice("query it with your own credentials: `{}`", suggest(READ_ONLY, "kubectl get --raw /readyz"))
         found = CHECK_NOT_RUN.at("whether the API server is ready", why, remedy=remedy)
@@ -244,7 +244,7 @@ def _kubectl_reaches_a_server(facts: Facts) -> bool:
 
 def _summary_of_unreached(facts: Facts) -> str:
     if _kubectl_reaches_a_server(facts):
-        return "The API server on this host is ready, but kubectl reached an API server that is not ready"
+        return "The API server on this host is ready, but the one that kubectl connects to is not"
     return "The API server is ready, but kubectl cannot reach it"
 
 

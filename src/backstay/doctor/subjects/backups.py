@@ -118,8 +118,8 @@ def _without_backup(facts: Facts) -> Finding:
         return NO_BACKUP.at("this host", evidence)
     ask = suggest(OWN, "backstay doctor --hosts {}", ",".join(sorted({facts.installation.name, *others})))
     remedy = advice(
-        "run `{}` to check whether the other hosts take backups and to see how to install the backup timer on this "
-        "host. If no host takes backups, {}",
+        "run `{}`, which checks whether the other hosts take backups and shows how to install the backup timer here. "
+        "If no host takes backups, {}",
         ask,
         advice(NO_BACKUP.remedy),
     )
@@ -133,7 +133,10 @@ def _without_backup(facts: Facts) -> Finding:
 def _unheld_suspicion(facts: Facts) -> Iterator[Finding]:
     """Many keys are gone since the last backup, and no backup has held it yet."""
     if isinstance(earlier := facts.earlier, EarlierHistory) and earlier.suspected:
-        if_intended = "wait for the next backup, then remove the hold (expiry protection) that it creates"
+        if_intended = (
+            "wait for the next backup, which places a hold on the earlier backup to keep it from expiring, then "
+            "remove that hold"
+        )
         yield suspicion_finding("etcd", f"since backup {earlier.source}, {earlier.why}", earlier.suspected, if_intended)
 
 

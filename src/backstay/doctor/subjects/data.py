@@ -73,7 +73,7 @@ _MOUNT_PATH = re.compile(r"""mountPath["']?: *["']?([^\s"',}]+)""")
 _STOP_FIRST = "to check the files, stop etcd and run `sudo backstay doctor` again"
 
 
-@check("database", "the database and WAL, if the member is not accepting requests")
+@check("database", "the integrity of the database and WAL (only if the member is not accepting requests)")
 def database(facts: Facts) -> Iterator[Finding]:
     """One finding for all damage of the database, and the findings about the log."""
     stored = facts.stored
@@ -139,7 +139,7 @@ def directories(facts: Facts) -> Iterator[Finding]:
         )  # a cluster that serves is not broken
     if isinstance(facts.stored, StoredFacts) and facts.stored.other_log is not None:
         yield LOG_ELSEWHERE.at(
-            str(facts.stored.other_log), "this WAL contains newer entries than the one that etcd is using"
+            str(facts.stored.other_log), "this WAL contains newer entries than the WAL that etcd is currently using"
         )
 
 
@@ -283,7 +283,9 @@ def log_empty(facts: Facts, proof: Finding) -> Advice:
         return recovery.restore(facts)
     left = filter(None, (facts.data_dir / "member", facts.installation.wal_dir))
     moves = (Move.aside(path, Path(f"{path}.before-repair")) for path in left)
-    return service.repair(facts, proof, "move aside the files left by the interrupted first start", *moves)
+    return service.repair(
+        facts, proof, "move aside the files that etcd left behind when its first start was interrupted", *moves
+    )
 
 
 @rule(Link.PROCESS, "wrong-directory", LOG_ELSEWHERE, explains=DAMAGE)
@@ -379,7 +381,7 @@ def rescue(facts: Facts) -> Repair | None:
     return (
         None
         if file_status.exists(target)
-        else Repair("copy the etcd data out of the container, which holds the only copy", (copy,))
+        else Repair("copy the etcd data out of the container, because the data is not stored anywhere else", (copy,))
     )
 
 

@@ -159,7 +159,11 @@ def close_modes(facts: Facts) -> Repair:
     """Give only the owner access to the data and the keys."""
     too_open = (private for private in facts.private_paths if private.mode & 0o077)
     steps = tuple(SetAccess.mode(private.path, private.mode, private.mode & 0o700) for private in too_open)
-    return Repair("restrict access to the data and private keys to their owner", steps, is_safe=True)
+    return Repair(
+        "restrict the permissions on the etcd data and private keys so that only the owner can access them",
+        steps,
+        is_safe=True,
+    )
 
 
 def largest_directories(facts: Facts) -> Command:
@@ -262,7 +266,7 @@ def closed_to_etcd(facts: Facts, proof: Finding) -> Advice:
     return service.repair(
         facts,
         proof,
-        "make the user that runs etcd the owner of its files",
+        "change the owner of the etcd files to the user that runs etcd",
         *(_opened(closed, *ids) for closed in facts.closed),
     )
 

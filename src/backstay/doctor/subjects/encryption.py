@@ -110,8 +110,8 @@ def key_missing(facts: Facts, proof: Finding) -> Advice:
 def _restore_flag(backup: SavedBackup) -> Decision:
     """The flag may need a volume too, and the saved manifest may belong to an older release, so an operator merges them."""
     task = (
-        "copy --encryption-provider-config and its volume from the backed-up API server manifest or unit to the "
-        "current one, then run doctor again. The command below extracts the backed-up files to a new directory"
+        "run the command below to extract the backed-up files to a new directory. Copy --encryption-provider-config "
+        "and its volume from the extracted API server manifest or unit to the current one, then run doctor again"
     )
     return Decision(task, _fetch_files(backup))
 

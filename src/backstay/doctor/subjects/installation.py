@@ -47,7 +47,10 @@ def installation(facts: Facts) -> Iterator[Finding]:
             PKI_NOT_RESTORED.at("this host", "replacing the PKI keys was interrupted"), severity=Severity.ERROR
         )
     elif facts.lacks_saved_pki:
-        yield PKI_NOT_RESTORED.at("this host", "it is not using the CA and service account signing key from the backup")
+        yield PKI_NOT_RESTORED.at(
+            "this host",
+            "this host is not using the CA and the service account signing key that are stored in the backup",
+        )
     if facts.unreadable and not facts.serves:
         yield PERMISSION_MISSING.at(
             "this host", f"permission denied when reading {', '.join(map(str, facts.unreadable))}"
@@ -144,9 +147,9 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
         return recovery.restore(facts)
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))
     task = advice(
-        "this host is stopped and waiting to join a recovered cluster. Run the --join command that the recovery "
-        "printed on the first host. If all other hosts are lost, run `{}` instead. To cancel and restart etcd "
-        "unchanged, run `sudo backstay recover --rollback`",
+        "this host was stopped so that it can join a recovered cluster. Run the --join command that was printed when "
+        "you recovered the first host. If all other hosts are lost, run `{}` instead. To cancel and restart etcd "
+        "with its existing data, run `sudo backstay recover --rollback`",
         alone,
     )
     return Decision(task, suggest(OWN, "sudo backstay recover --look"))

@@ -157,7 +157,7 @@ def fails(facts: Facts, proof: Finding) -> Advice:
         return fragment(
             "{}",
             control(facts.services, "restart", runtime),
-            note="if it exits again, check its journal for the reason",
+            note="if the service exits again, check its journal for the reason",
         )
     return Decision(proof.remedy, service.kubelet_log(facts))
 

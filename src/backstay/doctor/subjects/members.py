@@ -55,7 +55,10 @@ _LISTED = re.compile(r"PeerURLs:\[([^\]]*)\][^}]*\} Attributes:\{Name:(\S*) Clie
 """A member in etcd's message `error validating peerURLs`: its addresses, and its name, which is empty until it has started."""
 
 
-@check("clusters", "whether the hosts form a single cluster, and whether a wiped disk could split it")
+@check(
+    "clusters",
+    "whether all hosts belong to the same cluster, and whether a host with a wiped disk could start a separate cluster",
+)
 def clusters(facts: Facts) -> Iterator[Finding]:
     """Compare the answers of all hosts, and judge what etcd's flags do on an empty disk."""
     own, etcd = facts.own_answer, facts.installation
@@ -69,7 +72,7 @@ def clusters(facts: Facts) -> Iterator[Finding]:
     if absent and own is not None and own.serves and own.is_restored and len(own.members) == 1:
         yield MEMBERS_NOT_JOINED.at(
             "the cluster",
-            f"it has only one member; missing since the recovery: {recovery.listed(absent)}",
+            f"the cluster has only one member; these members have not rejoined since the recovery: {recovery.listed(absent)}",
             remedy=_join_this_host(own),
         )
     member, cluster = facts.identity.node_id, facts.identity.cluster_id
@@ -260,13 +263,15 @@ def _join_or_ask(facts: Facts, proof: Finding) -> Advice:
     return Decision(
         proof.remedy,
         service.etcd_log(facts),
-        Unknown("the other members", "they are not listed in any file on this host"),
+        Unknown("the other members", "the other members are not listed in any file on this host"),
     )
 
 
 def _describe_no_data(facts: Facts) -> str:
     if any("error validating peerURLs" in line for line in facts.lines):
-        return "etcd has no data and cannot join because --initial-cluster does not match the cluster's member list"
+        return (
+            "etcd has no data, and it cannot join the cluster because --initial-cluster does not match the member list"
+        )
     return "This member has no data"
 
 

@@ -259,17 +259,17 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
             )
             steps: tuple[Step, ...] = (StopUnit(second.unit), *links)
             return service.repair(
-                facts, proof, f"stop the second etcd; its data will remain in {second.data_dir}", *steps
+                facts, proof, f"stop the second etcd instance; its data will remain in {second.data_dir}", *steps
             )
     port = re.search(r":(\d{2,5})\b", proof.sentence)
     selector = f"sport = :{port[1] if port else 2379}"
     if _listener_of_old_process(facts) is not None:  # without its PID, because --hosts shows one task for several hosts
         task = (
-            "stop the old etcd process shown by the command below, using SIGKILL if it ignores SIGTERM; its data "
-            "will not be affected"
+            "stop the old etcd process, which the command below shows. Use SIGKILL if the process ignores SIGTERM; "
+            "the etcd data will not be affected"
         )
         return Decision(task, suggest(READ_ONLY, "sudo ss -tlnp {}", selector))
-    task = "stop the process that is using the port, or move it to a different port; then start etcd"
+    task = "stop the process that is using the port, or configure that process to use a different port; then start etcd"
     return Decision(task, suggest(READ_ONLY, "sudo ss -tanp {}", selector))
 
 

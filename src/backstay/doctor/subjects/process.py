@@ -121,7 +121,7 @@ def machine(facts: Facts) -> Iterator[Finding]:
 def _why_down(facts: Facts) -> str:
     """No rule knows the reason. etcd's last error may help a person."""
     if facts.is_pod and not facts.kubelet_runs:
-        return "etcd is not running because the kubelet, which starts it, is not running"
+        return "etcd is not running because the kubelet is not running"
     if service.has_no_service(facts):
         return "etcd is not running, and no unit or manifest was found to start it"
     if not isinstance(facts.log, Log):
@@ -259,7 +259,8 @@ def credentials_refused(facts: Facts, proof: Finding) -> Advice:
             look,
         )
     task = advice(
-        "provide the password of an etcd user. If all passwords are lost, stop etcd, start a new cluster and copy "
-        'all keys into it with `backstay restore-keys OLD-DATA-DIR --prefix ""`, which does not require a password'
+        "provide the password of an etcd user. If all passwords are lost, stop etcd and start a new cluster. Then "
+        'copy all keys into the new cluster with `backstay restore-keys OLD-DATA-DIR --prefix ""`, which does not '
+        "require a password"
     )
     return Decision(task, suggest(OWN, "sudo backstay doctor --user root"))

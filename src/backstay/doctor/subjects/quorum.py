@@ -128,7 +128,10 @@ def _moved(facts: Facts) -> Iterator[Finding]:
     }
     is_member = len(stored) > 1 and any(member.id == facts.identity.node_id for member in stored)
     if is_member and named and named.isdisjoint(others) and not any(peer.listens for peer in facts.peers):
-        evidence = f"the data lists members at {listed(sorted(others))}, but --initial-cluster specifies {listed(sorted(named))}"
+        evidence = (
+            f"the stored member list has members at {listed(sorted(others))}, but --initial-cluster specifies "
+            f"{listed(sorted(named))}"
+        )
         yield MEMBERS_MOVED.at(str(facts.data_dir), evidence)
 
 
@@ -213,7 +216,7 @@ def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
     if any(member.peer_urls == (DEFAULT_PEER_URL,) for member in stored if member.name) and not is_loopback(host):
         why = (
             f"the new member cannot connect because this member's peer URL is {DEFAULT_PEER_URL}; the command below "
-            "keeps all keys"
+            "does not delete any keys"
         )
         return recovery.continue_alone(facts, new, note=why)
     return Decision(

@@ -136,8 +136,9 @@ def _who_should_compact(facts: Facts) -> str:
     if (kept := facts.flags.get("auto-compaction-retention", "0")) != "0":
         return f"reduce --auto-compaction-retention (currently {kept}) or increase --quota-backend-bytes on each member"
     return (
-        "automatic compaction is disabled, so the database grows with every write. If this etcd is not used by "
-        "Kubernetes, which compacts it, set --auto-compaction-retention=1h on each member"
+        "automatic compaction is disabled, so the database grows with every write. Set "
+        "--auto-compaction-retention=1h on each member, unless this etcd is used by Kubernetes, which runs its own "
+        "compaction"
     )
 
 

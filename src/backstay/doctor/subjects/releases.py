@@ -51,10 +51,12 @@ _SKIPS_ENTRIES = "after a crash, one member can skip a write that the others hav
 _LOSES_WRITE = "a single-member cluster can lose an acknowledged write in a crash"
 _DEFRAGMENTS_BADLY = "a crash during defragmentation can leave the members with inconsistent data"
 _GOES_BACK = "a crash during compaction can cause the revision to decrease"
-_KEEPS_LEARNERS = "a promoted learner remains a learner on disk, which blocks the upgrade to 3.6"
+_KEEPS_LEARNERS = "a promoted learner is still recorded as a learner on disk, which blocks the upgrade to 3.6"
 _APPLIES_HALF = "a failed transaction can be partially applied"
-_DEFRAGMENTS_WHILE_RECEIVING = "defragmenting while receiving a snapshot from the leader can corrupt the data"
-_KEEPS_REMOVED = "removed members remain on disk and reappear after upgrading to 3.6"
+_DEFRAGMENTS_WHILE_RECEIVING = (
+    "a member's data can be corrupted if the member is defragmented while it receives a snapshot from the leader"
+)
+_KEEPS_REMOVED = "removed members are still recorded on disk and reappear after an upgrade to 3.6"
 _TOO_OLD_FOR_3_6 = "upgrading from this release to 3.6 is not safe"
 _TOO_OLD_FOR_3_7 = "upgrading from this release to 3.7 is not safe"
 DEFECTS = (
@@ -80,10 +82,10 @@ _FIND_RELEASE = "check which etcd version is running, and upgrade only to the ne
 _CHANGE_FLAG = "when you upgrade, remove this flag from the etcd manifest or unit, or use its new name"
 _WHILE_ETCD_RUNS = {
     V2_CONTENT.code: V2_CONTENT_AHEAD.remedy,
-    V2_REQUESTS.code: "before upgrading, run etcd 3.5 without --enable-v2 until every member has written a Raft snapshot (logged "
-    'as "saved snapshot"; lower --snapshot-count to trigger one sooner)',
-    DATA_NEWER.code: "use the version that wrote the data or a later one; to downgrade by one minor version, first run `backstay "
-    "ctl downgrade enable VERSION`",
+    V2_REQUESTS.code: "before upgrading, run etcd 3.5 without --enable-v2 until every member has written a Raft snapshot, which "
+    'etcd logs as "saved snapshot". To trigger a snapshot sooner, lower --snapshot-count',
+    DATA_NEWER.code: "use the etcd version that wrote the data, or a later version. To downgrade by one minor version, first run "
+    "`backstay ctl downgrade enable VERSION`",
     LOG_TOO_OLD.code: 'before upgrading, run etcd 3.6 until every member has written a Raft snapshot (logged as "saved snapshot")',
     LEARNERS_KEPT.code: (
         "before upgrading, start every member once on etcd 3.5.24 or a later 3.5 release, which repairs the member list"
@@ -176,7 +178,10 @@ def _outdated_members(history: History, facts: Facts) -> Iterator[Finding]:
     running = {member.member_id for member in facts.live.members} if facts.live is not None else set()
     urls = [url for member in history.members for url in set(member.peer_urls)]
     if running and (former := stored - running):
-        evidence = f"the database lists {', '.join(sorted(map(hex_id, former)))}, but the running cluster does not"
+        evidence = (
+            f"the member list in the database includes {', '.join(sorted(map(hex_id, former)))}, but the member list "
+            "of the running cluster does not"
+        )
         yield MEMBERS_KEPT.at(str(facts.data_dir), evidence)
     elif doubled := [url for url in urls if urls.count(url) > 1]:
         yield MEMBERS_KEPT.at(str(facts.data_dir), f"the database lists two members at {doubled[0]}")
@@ -206,7 +211,7 @@ def _refused_by(minor: Minor, history: History, where: str) -> Iterator[Finding]
         )
     if len(history.learners) > MOST_LEARNERS and minor >= (3, 6):
         yield LEARNERS_KEPT.at(
-            where, f"the data lists {', '.join(history.learners)} as learners, but {name} allows only one"
+            where, f"{', '.join(history.learners)} are stored as learners, but {name} allows only one learner"
         )
 
 

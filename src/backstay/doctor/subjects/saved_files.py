@@ -110,9 +110,9 @@ def _advise(facts: Facts, proof: Finding) -> Advice:
         return fix_with_identity(_cause(facts))
     if (pair := next(_mismatched_pairs(backup, facts), None)) is not None:
         return Decision(
-            f"the backed-up {pair[0]} cannot be restored because it does not match {pair[1]}, which was replaced "
-            "after the backup. Issue a new certificate and private key, for example with `kubeadm certs renew`. If "
-            "all control-plane hosts share the file, you can copy it from another host instead"
+            f"{pair[0]} cannot be restored from the backup because it does not match the newer {pair[1]}. Issue a new "
+            "certificate and private key, for example with `kubeadm certs renew`. If all control-plane hosts use the "
+            "same file, you can copy it from another host instead"
         )
     try:
         restored = list(_restore_steps(backup, facts))

@@ -58,9 +58,10 @@ _LOOKS = {
     Cause.NETWORK: suggest(READ_ONLY, "ss -tin"),
 }
 REMEDIES = {
-    Sign.RESTARTS: "find out what is stopping etcd: check the `supervisor` and `last end` (last exit) rows of the doctor output",
-    Sign.OPEN_FILES: "restart the client that is holding too many connections open, or increase etcd's open file limit "
-    "(LimitNOFILE=), because etcd stops accepting connections when it approaches that limit",
+    Sign.RESTARTS: "find out why etcd keeps restarting: in the doctor output, check the `supervisor` row and the `last end` "
+    "row, which shows how etcd last exited",
+    Sign.OPEN_FILES: "etcd stops accepting connections when it approaches its open file limit. Restart the client that has too "
+    "many open connections, or increase the limit (LimitNOFILE=)",
 }
 """What helps against a symptom, whatever its cause."""
 

@@ -142,7 +142,10 @@ def _restarts_in_metrics(member: Vitals, members: Sequence[Vitals]) -> Symptom |
     losses = (sum(period.gain.disconnects.get(member.id, 0) for period in other.last_hour) for other in others)
     if member.log is None and (times := min(losses, default=0)) >= _MANY_RESTARTS:
         return Symptom(
-            Sign.RESTARTS, member.name, f"the other members lost their connections to it {times} times", Course.OVER
+            Sign.RESTARTS,
+            member.name,
+            f"the other members lost their connections to this member {times} times",
+            Course.OVER,
         )
     return None
 

@@ -58,7 +58,7 @@ class AsyncCandidate:
                 await pause(RETRY_SECONDS)
             if time.monotonic() >= ends:
                 raise WaitTimeout(
-                    f"could not acquire the lock or leadership `{self._name}` within {wait_seconds:g} s",
+                    f"could not acquire the lock or win the election `{self._name}` within {wait_seconds:g} s",
                     why=why,
                     next_step="try again later, or increase the timeout with `wait=`",
                 )

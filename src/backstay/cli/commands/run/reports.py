@@ -162,7 +162,7 @@ def _own_lines(own: OwnMaintenance | None) -> list[str]:
         lines = [f"drill skipped: {own.drill_failure}; {own.drill_failure.next_step}"]
     if (drilled := own.drilled) is not None:
         server = drilled.engine.rpartition(", ")[2]
-        how = "the restored file's hashes match, but it was not tested with etcd"
+        how = "the restored file has the expected hashes, but has not been tested with etcd"
         if server.endswith(SAME_FILE):
             how = f"identical to the file just tested with {server.removesuffix(SAME_FILE)}"
         elif drilled.level == DRILLED:
@@ -211,8 +211,8 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
     following = f"next run {moment(report.next_start)}"
     if report.turn_of and not report.due:
         return (
-            f"{report.cluster}: {report.turn_of} is due to take this backup; if it does not, this host will take over "
-            "in a few minutes"
+            f"{report.cluster}: {report.turn_of} is scheduled to take this backup; if the backup is not taken within "
+            "a few minutes, this host will take over"
         )
     if not report.due:
         # After a failure, nothing is due for a while. Report the failure again, because "nothing is due" sounds like a success.
@@ -258,7 +258,8 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
             )
             if outcome.check.recalled:
                 lines.append(
-                    f"    backups unmarked for deletion because the retention rules now keep them: {outcome.check.recalled}"
+                    "    backups no longer marked for deletion, because the retention rules now keep them: "
+                    f"{outcome.check.recalled}"
                 )
         lines += _own_lines(outcome.maintenance)
         lines += [f"    {found}" for found in (*_own_warnings(outcome), *_unmounted_files(outcome))]
@@ -343,6 +344,6 @@ def rebuilds_text(rebuilds: Mapping[str, bool]) -> str:
     """The plan of a maintainer for people."""
     return "\n".join(
         f"{name}: would verify{' and test-restore the latest backup' if wanted else ''}, merge data files and delete "
-        "marked backups"
+        "the backups that are marked for deletion"
         for name, wanted in rebuilds.items()
     )

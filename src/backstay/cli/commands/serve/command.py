@@ -117,7 +117,8 @@ def connection_help(url: str) -> str:
     "--without-key",
     multiple=True,
     metavar="KEY",
-    help="Start even though this encryption key has been lost. Values encrypted with it can no longer be read.",
+    help="Start the server even though the specified encryption key has been lost. Values encrypted with that key "
+    "can no longer be read.",
 )
 @repository_options
 @click.option("--print-systemd-unit", is_flag=True, help="Print a systemd unit for these flags and exit.")
@@ -144,8 +145,8 @@ def command(
     """Run an etcd v3-compatible server in a single process.
 
     The server accepts most of etcd's flags and ETCD_* environment variables, as well as an etcd --config-file. The data directory
-    uses etcd's on-disk format: etcd 3.4 to 3.7 can start on a directory created by this command, and this command can start on the
-    data directory of a single-member etcd cluster. The server reports its version to clients as etcd 3.7.3.
+    uses etcd's on-disk format, so etcd 3.4 to 3.7 can open it. The server can also open the data directory of an existing
+    single-member etcd cluster. The server reports its version to clients as etcd 3.7.3.
 
     With --from, the server is read-only. A backup in a repository is first restored to a temporary file and verified; the file is
     removed when the server exits. Unless you specify --listen-client-urls, the server listens on a Unix socket that only you can
@@ -153,8 +154,9 @@ def command(
 
     With --encryption-config, values are encrypted on disk, in backups and in snapshots. Encryption is transparent to clients.
 
-    SIGTERM and SIGINT stop the server, giving in-flight requests 5 seconds to finish. SIGHUP reloads certificates and keys. -o
-    applies only to --dry-run.
+    SIGTERM and SIGINT stop the server, giving in-flight requests 5 seconds to finish. SIGHUP reloads certificates and keys.
+
+    The -o option applies only to --dry-run.
 
     To run a real etcd with one or more members, use `backstay cluster up`.
     """

@@ -33,8 +33,8 @@ class StoreEncryption:
             raise errors.Usage(
                 "--without-key can only be used with --encryption-config",
                 where="--without-key",
-                next_step="add --encryption-config with a file containing the key to use from now on. The key given "
-                "in --without-key is treated as lost, and values encrypted with it remain unreadable",
+                next_step="use --encryption-config to specify a file that contains a replacement key. Values that "
+                "were encrypted with the lost key (--without-key) will remain unreadable",
             )
         return cls(file, given_up) if file is not None else None
 

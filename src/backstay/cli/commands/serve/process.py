@@ -174,7 +174,7 @@ async def _change_keys(change: Coroutine[None, None, None]) -> None:
 def _say_failure(over: asyncio.Future[None]) -> None:
     problem = None if over.cancelled() else over.exception()
     if isinstance(problem, BackstayError):
-        message = "the database has failed; no further requests will be acknowledged"
+        message = "a database failure occurred, so the server will not acknowledge any further requests"
         _log.critical(message, extra=fields(error=str(problem), code=problem.kind.code))
     elif problem is not None:
         _log.critical("the server failed", exc_info=problem)

@@ -57,8 +57,8 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
     "--initial-cluster-token",
     metavar="TEXT",
     default=members.DEFAULT_TOKEN,
-    help="A token unique to this cluster, which prevents members of different clusters from mixing. Default: "
-    f"{members.DEFAULT_TOKEN}.",
+    help="A unique token for this cluster, which prevents its members from joining a different cluster by accident. "
+    f"Default: {members.DEFAULT_TOKEN}.",
 )
 @click.option(
     "--initial-advertise-peer-urls",
@@ -68,7 +68,7 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 @click.option(
     "--all-members",
     metavar="DIR",
-    help="Restore all members by creating DIR with a NAME.etcd data directory for each member.",
+    help="Restore all members at once. Creates DIR with one data directory (NAME.etcd) per member.",
 )
 @switch_option(
     "--skip-hash-check", help="Skip the SHA-256 check. Required for a copy of `member/snap/db`, which has no checksum."
@@ -89,8 +89,8 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
     "--lease",
     type=click.Choice([treatment.value for treatment in LeaseTreatment]),
     default=LeaseTreatment.KEEP.value,
-    help="How to restore leases: `keep` (the default) restores them as saved, `refresh` resets them to their full "
-    "TTL, `drop` deletes them but keeps their keys, and `drop-keys` also deletes their keys.",
+    help="How to restore leases. The default, `keep`, restores them unchanged. Use `refresh` to reset them to their "
+    "full TTL, `drop` to delete only the leases, or `drop-keys` to delete both the leases and their keys.",
 )
 @switch_option("--clear-alarms", help="Do not restore active alarms.")
 @click.option(
@@ -98,7 +98,8 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
     "log_of",
     type=click.Path(path_type=Path, readable=False),
     metavar="DIR",
-    help="Replay later writes from the WAL in data directory DIR, after verifying that the WAL continues from the backup.",
+    help="Replay writes made after the backup from the WAL in data directory DIR. The WAL is first verified against "
+    "the backup.",
 )
 @click.option("--initial-memory-map-size", type=click.IntRange(0), hidden=True)
 @dry_run_option
@@ -131,11 +132,12 @@ def command(
     """Create data directories for a new cluster from SOURCE: a snapshot (optionally compressed), a bare db file or a data
     directory.
 
-    The database is rebuilt from the records in SOURCE and verified against SOURCE before the directory is renamed to its final
-    name. Existing files are never overwritten. The result works with every etcd version from 3.4 to 3.7. Restore all members from
-    the same source; only their names, peer URLs and directories may differ.
+    The database is rebuilt from the records in SOURCE. The new directory is moved into place only after its data has been
+    verified. Existing files are never overwritten. The result works with every etcd version from 3.4 to 3.7. Restore all members
+    from the same source; only their names, peer URLs and directories may differ.
 
-    To restore a backup from a repository, use `backstay restore`; to restart a control plane from it, use `backstay recover`.
+    To restore a backup from a repository, use `backstay restore`. To recover a control plane from a backup, use `backstay
+    recover`.
     """
     if mark_compacted != bool(bump_revision):
         raise errors.Usage(

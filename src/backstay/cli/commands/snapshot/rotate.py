@@ -118,10 +118,11 @@ def command(
 ) -> int:
     """Save a verified, timestamped snapshot with a .json metadata file, and delete old snapshots.
 
-    Timestamps in file names are in UTC. Backups older than --keep are deleted after the new backup has been stored in the same
-    directory or bucket, provided that newer verified backups remain. The command identifies the backups that it created by
-    their .json files. Backups created by other scripts are deleted only with --remove-unrecorded, and only if they follow the
-    same naming pattern. Other files are never modified.
+    Timestamps in file names are in UTC. After storing the new backup, the command deletes backups older than --keep from the same
+    directory or bucket, as long as newer verified backups remain.
+
+    By default, the command deletes only its own backups, which it recognises by their .json files. With --remove-unrecorded, it
+    also deletes backups from other scripts that follow the same naming pattern. Other files are never modified.
 
     To save a single file, use `backstay snapshot save`; for incremental backups, use `backstay backup`.
     """

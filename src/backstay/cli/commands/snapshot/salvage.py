@@ -40,8 +40,8 @@ _SHOWN = 20
 )
 @switch_option(
     "--without-doubtful",
-    help="Omit keys that may be outdated because they could have been updated or deleted in the unreadable part of "
-    "the database.",
+    help="Omit keys that may be out of date. The unreadable part of the database could contain a later update or "
+    "deletion of these keys.",
 )
 @unpacking_options
 @click.argument("damaged", type=click.Path(readable=False), metavar="DAMAGED")
@@ -49,9 +49,9 @@ _SHOWN = 20
 def command(call: Call, *, damaged: Path, target: Path, without_doubtful: bool, unpacking: Unpacking) -> int:
     """Salvage the readable data from DAMAGED (a snapshot, `db` file or data directory) into a new snapshot, NEW.
 
-    Use this command only if you have no intact backup. It reads every page of DAMAGED without modifying it, and lists the missing
-    data by key where possible, or otherwise by revision. You can restore the result like any other snapshot, but there is no
-    guarantee that it is complete.
+    Use this command only if you have no intact backup. The command reads every page of DAMAGED and does not modify the original.
+    Missing data is listed by key, or by revision if the key is unknown. You can restore the result like any other snapshot, but
+    there is no guarantee that it is complete.
 
     The exit status is 0 if no data appears to be missing, and 3 otherwise.
     """
@@ -153,9 +153,9 @@ def _lost(salvage: Salvage) -> str:
 
 def _name(missing: Missing) -> str:
     if missing.found:
-        return f"possibly incomplete: {missing.found} records were found on other pages, but there may have been more"
+        return f"possibly incomplete: {missing.found} records were recovered from other database pages, but others may be missing"
     if not missing.key:
-        return "the affected key is unknown, so one key may be missing or outdated"
+        return "one key may be missing or out of date, but its name could not be determined"
     return f"{key_text(missing.key)}" + (" (an older version; the latest was found)" if missing.superseded else "")
 
 

@@ -99,12 +99,17 @@ def command(
     output: EtcdFormat,
     reporting: Reporting,
 ) -> int:
-    """Save a snapshot of a running etcd as FILE, or in DIR/ as etcd-backup-YYYYmmdd-HHMMSS.db (local time).
+    """Save a snapshot of a running etcd to FILE, or to a timestamped file in DIR/.
+
+    In a directory, the file is named etcd-backup-YYYYmmdd-HHMMSS.db, using local time.
 
     If you specify multiple endpoints, the command prefers a healthy follower. Without --endpoints, it automatically detects the
-    etcd on this host. It verifies the snapshot's SHA-256 checksum, pages and revisions, and compares its key-value hash (HashKV)
-    with the members. If a check fails, no file is left behind. An existing file is replaced only with --replace, and only after
-    the new snapshot has been verified. If the snapshot may be missing the latest writes, it is kept and the exit status is 3.
+    etcd on this host.
+
+    The command verifies the snapshot's SHA-256 checksum, pages and revisions, and compares its key-value hash (HashKV) with the
+    hashes reported by the members. If a check fails, no file is left behind. An existing file is replaced only with --replace,
+    and only after the new snapshot has been verified. If the snapshot may be missing the latest writes, it is kept and the exit
+    status is 3.
 
     For an encrypted backup, use `backstay backup`; to schedule encrypted backups, use `backstay config init`.
     """

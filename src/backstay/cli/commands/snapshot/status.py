@@ -37,7 +37,7 @@ HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION")
     "release",
     type=click.Choice(list(DIALECTS)),
     default=NEWEST.release,
-    help=f"Match the output of the official tool from this etcd version. Default: {NEWEST.release}.",
+    help=f"Print the same output as etcdutl or etcdctl from the specified etcd version. Default: {NEWEST.release}.",
 )
 @unpacking_options
 @click.argument("file", type=click.Path(readable=False), metavar="FILE")
@@ -45,8 +45,8 @@ HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION")
 def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat, reporting: Reporting) -> None:
     """Print the hash, revision, key count, size and version of the snapshot FILE.
 
-    The command also checks the pages, records and revisions, and the SHA-256 checksum if the file has one. If the file is corrupt,
-    it reports an error instead of the statistics; use `backstay snapshot verify` to list all problems.
+    The command also checks the file's pages, records and revisions, as well as its SHA-256 checksum if present. If the file is
+    corrupt, the command reports an error instead of the statistics; use `backstay snapshot verify` to list all problems.
 
     To check the status of scheduled backups, use `backstay status`.
     """
@@ -74,8 +74,8 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
     click.echo(terminal_text(rendered(status_of(inspection, dialect), dialect, output)))
     if inspection.contents.sealed_with and output not in (EtcdFormat.JSON, EtcdFormat.YAML):
         reporting.note(
-            f"the values are encrypted with these keys: {', '.join(inspection.contents.sealed_with)}; keep the keys "
-            "(in their file or in your KMS), because the values cannot be decrypted without them"
+            f"the values are encrypted with the following keys: {', '.join(inspection.contents.sealed_with)}. Do not "
+            "delete these keys from the key file or KMS, because they are required for decryption"
         )
     for doubt in doubts_about(inspection):
         reporting.warn(f"{doubt.code}: {doubt.subject}: {doubt.evidence}", code=doubt.code)
