@@ -49,8 +49,9 @@ In this benchmark, `run` backs up to two local repositories while a client write
 a restore test for both repositories. The *manual* job is a script that saves a snapshot, compresses it with zstd, encrypts it with
 age, stores two copies, and tests one restore by starting etcd. *Read* is the amount of data read from the repositories.
 
-Because etcd, the repositories and the scratch directory share one disk, `run` keeps its temporary files
-[in memory](reference/host.md#memory). The *private* column counts these files once for each memory mapping.
+The repositories and the scratch directory are on the same disk as etcd. To avoid slowing etcd down, `run` keeps its temporary
+files [in memory](reference/host.md#memory). The *private* column includes these files, and counts a file again each time it is
+memory-mapped.
 
 | database | job | seconds | ratio | CPU s | private MiB | read MiB | slowest put, ms |
 |---|---|---:|---:|---:|---:|---:|---:|"""

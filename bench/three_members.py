@@ -25,7 +25,7 @@ RUNS = {"the first run": 0, "a later run": 60}
 INTRODUCTION = """## Three members
 
 In this benchmark, three etcd members share one machine and one disk, and a client writes to each member. Before each job, the
-cluster is compacted in the same way as by Kubernetes, up to the revision that was current at the previous compaction. The jobs are
+benchmark compacts etcd as Kubernetes does, up to the revision that was current at the previous compaction. The jobs are
 the same as in the previous table. *Hashes* is the number of times that a member paused to compute HashKV.
 
 | database | job | seconds | hashes | slowest put, ms | in each round, ms |
