@@ -38,7 +38,7 @@ def _findings(cause: str) -> Iterator[str]:
     codes = [f"`{kind.code}`" for kind in kinds]
     if codes != [f"`{cause}`"]:
         yield ""
-        yield f"The [list of codes]({_CODES}) describes how to fix each related finding: {', '.join(codes)}."
+        yield f"Related findings: {', '.join(codes)}. See [error and finding codes]({_CODES}) for how to fix each one."
     rows = [row for row in signatures.ALL if row.proves in kinds and row.remedy]
     if rows:
         yield ""
